@@ -1,28 +1,27 @@
 """The lasting states that the evictor lists in its Decision."""
 
+from typing import Annotated
+
 from msgspec import Struct
 
-from evictd_schemas.common import Timestamp
+from evictd_schemas.common import OneOf, Timestamp
 
 
 class Concern(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """A state that has held without a break from `since` until the latest sample.
+    """A state that has held without a break from `since` until the latest sample."""
 
-    `kind` says what the `subject` is:
-
-    - A signal: `Unrelieved` pressure on a `hard` or soft threshold, `DiskFull`, or `DiskFilling`
-      within hours. `workload` is the one that causes it or, for starvation, suffers it, if known.
-    - A workload: `Growth`, `Stuck` at its own limit, or a `CrashLoop` with long waits.
-    - A service: `Unlisted`, or an `ExposedStore` that `lastResort` may stop.
-    - Empty: `NoCandidates`.
-
-    `detail` and `advice` are clauses for people, with what only the evictor knows.
-    """
-
-    kind: str
+    kind: Annotated[str, OneOf("ConcernKind")]
     since: Timestamp
+    """When the state began."""
     subject: str = ""
+    """The signal for `Unrelieved`, `DiskFull` and `DiskFilling`, the service for `Unlisted` and
+    `ExposedStore`, nothing for `NoCandidates`, and otherwise the workload.
+    """
     workload: str = ""
+    """For a signal, the workload that causes the state or, for starvation, suffers it, if known."""
     hard: bool = False
+    """The unrelieved threshold is a hard one."""
     detail: str = ""
+    """A clause for people, with what only the evictor knows."""
     advice: str = ""
+    """A clause for people, with the remedy."""

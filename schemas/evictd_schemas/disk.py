@@ -9,18 +9,23 @@ from evictd_schemas.orders import StepOutcome
 class DiskGrowth(Struct, frozen=True, kw_only=True, rename="camel"):
     """How much a pod's writable layer, logs and volumes grew between two disk usage scans.
 
-    Amounts are in the signal's unit, bytes or inodes. `logs` is the part of `grown` that is in
-    logs. `lost` is the signal's decline over the same period, and `left` its value at the second
-    scan.
+    Amounts are in the signal's unit, bytes or inodes.
     """
 
     pod: PodReference
+    """The workload that wrote."""
     grown: int
+    """Its growth in the whole period."""
     seconds: Number
+    """The time between the two scans."""
     per_second: Number
+    """Its average growth rate in that period."""
     lost: Number
+    """The signal's decline over the same period."""
     left: Number
+    """The signal's value at the second scan."""
     logs: int = 0
+    """The part of `grown` that is in logs."""
     volumes: int = 0
     """The part of `grown` that is in volumes and bind mounts."""
     deleted: int = 0
@@ -42,28 +47,30 @@ class DiskGrowth(Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class DiskDecline(Struct, frozen=True, kw_only=True, rename="camel"):
-    """The decline in a file system's free space or inodes between two disk usage scans.
-
-    `signal` is the first signal that measures it. `growing` lists up to 100 workloads,
-    fastest-growing first. `unattributed` is the amount written by no known workload.
-    """
+    """The decline in a file system's free space or inodes between two disk usage scans."""
 
     signal: str
+    """The first signal that measures the file system."""
     lost: Number
+    """The decline, in bytes or inodes."""
     seconds: Number
+    """The time between the two scans."""
     unattributed: Number
+    """The amount written by no known workload."""
     growing: tuple[DiskGrowth, ...] = ()
+    """Up to 100 workloads, fastest-growing first."""
 
 
 class ReclaimOutcome(Struct, frozen=True, kw_only=True, rename="camel"):
-    """What the latest disk cleanup freed for a signal like `nodefs.available`.
-
-    With `dry_run`, it is what the cleanup would have freed. `error` explains why there is no
-    result.
-    """
+    """What the latest disk cleanup freed for a signal."""
 
     signal: str
+    """The signal under pressure, such as `nodefs.available`."""
     time: Timestamp
+    """When the cleanup ended."""
     dry_run: bool = False
+    """Nothing was removed, and `steps` says what would have been."""
     steps: tuple[StepOutcome, ...] = ()
+    """The result of each step, in the order in which they ran."""
     error: str | None = None
+    """Why there is no result, or None if there is one."""

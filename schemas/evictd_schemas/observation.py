@@ -4,9 +4,11 @@ Statistics use the field names of the kubelet Summary API, so its entries can be
 missing statistic is unknown, not zero.
 """
 
+from typing import Annotated
+
 from msgspec import Struct, field
 
-from evictd_schemas.common import Number, Segment, Timestamp, Uid
+from evictd_schemas.common import Number, OneOf, Segment, Timestamp, Uid
 from evictd_schemas.oom_kills import OomKill
 from evictd_schemas.processes import WorkloadProcess
 
@@ -15,19 +17,22 @@ Resources = dict[str, Number]
 
 
 class MemoryStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """Memory usage in bytes.
-
-    `working_set_bytes` excludes inactive file pages. The other fields help to estimate how much a
-    stop would free.
-    """
+    """Memory usage in bytes."""
 
     time: Timestamp | None = None
+    """When it was measured."""
     available_bytes: int | None = None
+    """What is left until its limit."""
     usage_bytes: int | None = None
+    """Everything that is charged to it, including all file cache."""
     working_set_bytes: int | None = None
+    """The usage without inactive file pages, by which pods are ranked."""
     rss_bytes: int | None = None
+    """Its anonymous memory, which helps to estimate what a stop would free."""
     shmem_bytes: int | None = None
+    """Its shared memory and tmpfs files, which can outlast its processes."""
     swap_bytes: int | None = None
+    """What it has in swap, which the other amounts exclude."""
     estimated: bool = False
     """True if the host has no memory cgroup controller, so usage is summed over processes."""
     includes_cache: bool = False
@@ -48,21 +53,32 @@ class FileSystemStatistics(Struct, frozen=True, kw_only=True, rename="camel", om
     """Bytes and inodes of one writable layer, log, volume or file system."""
 
     time: Timestamp | None = None
+    """When it was measured, which can be well before the observation."""
     available_bytes: int | None = None
+    """The free space of the file system that it is on."""
     capacity_bytes: int | None = None
+    """The size of the file system that it is on."""
     used_bytes: int | None = None
+    """The space that it occupies itself."""
     inodes_free: int | None = None
+    """The free inodes of the file system that it is on."""
     inodes: int | None = None
+    """All inodes of the file system that it is on."""
     inodes_used: int | None = None
+    """The number of its own files and directories."""
 
 
 class VolumeStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """The usage of one volume, as in the `volume` list of the kubelet Summary API."""
 
     name: str = ""
+    """That of its entry in the pod's `volumes`."""
     used_bytes: int | None = None
+    """The space that its files occupy."""
     inodes_used: int | None = None
+    """The number of its files and directories."""
     time: Timestamp | None = None
+    """When it was measured, which can be well before the observation."""
     file_system: str | None = None
     """`nodefs`, `imagefs`, `containerfs` or a data disk. Local volumes default to nodefs."""
     shared: bool = False
@@ -74,12 +90,16 @@ class VolumeStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_d
 
 
 class ContainerStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """One container's usage of memory, its writable layer (`rootfs`) and logs."""
+    """One container's usage."""
 
     name: str = ""
+    """That of its entry in the pod's `containers`."""
     memory: MemoryStatistics | None = None
+    """Its part of the pod's memory."""
     rootfs: FileSystemStatistics | None = None
+    """The disk usage of its writable layer."""
     logs: FileSystemStatistics | None = None
+    """The disk usage of the output that its engine has stored."""
 
 
 class ProcessStatistics(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -95,10 +115,15 @@ class PodStatistics(Struct, frozen=True, kw_only=True, rename="camel", omit_defa
     """A pod's resource usage: an entry of `pods` in the kubelet Summary API, without `podRef`."""
 
     memory: MemoryStatistics | None = None
+    """The total of its containers, which ranks it under memory pressure."""
     process_stats: ProcessStatistics | None = field(default=None, name="process_stats")
+    """Its PIDs, which rank it under PID pressure."""
     containers: tuple[ContainerStatistics, ...] = ()
+    """Each container's usage. Layers and logs count under disk pressure."""
     volume: tuple[VolumeStatistics, ...] = ()
+    """Each volume's usage. Local ones count under disk pressure."""
     ephemeral_storage: FileSystemStatistics | None = field(default=None, name="ephemeral-storage")
+    """The total of its layers, logs and local volumes, to which its storage limit applies."""
     written_bytes: int | None = None
     """A counter of the pod's own writes to any file, as estimated at its last disk usage scan."""
     swap_limit_bytes: int | None = None
@@ -115,101 +140,142 @@ class PodResources(Struct, frozen=True, kw_only=True, rename="camel", omit_defau
     """Kubernetes pod-level resources. If set, they replace the containers' requests."""
 
     requests: Resources = {}
+    """What the whole pod has reserved, in bytes or cores by resource name."""
     limits: Resources = {}
+    """The most that the whole pod may use, in bytes or cores by resource name."""
 
 
 class Container(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """A container in a pod's spec.
-
-    An init container with `restart_policy` Always is a sidecar. `finish_time` is set once the
-    container has exited.
-    """
+    """A container in a pod's spec."""
 
     name: str = ""
+    """Unique within the pod, and the same as in its statistics."""
     requests: Resources = {}
+    """What it has reserved, in bytes or cores by resource name."""
     limits: Resources = {}
+    """The most that it may use, in bytes or cores by resource name."""
     restart_policy: str | None = None
+    """`Always` makes an init container a sidecar."""
     finish_time: Timestamp | None = None
+    """Set once the container has exited."""
 
 
 class Volume(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """A volume in a pod's spec. `kind` is the Kubernetes volume source, such as `emptyDir`."""
+    """A volume in a pod's spec."""
 
     name: str = ""
+    """Unique within the pod, and the same as in its statistics."""
     kind: str = ""
+    """The Kubernetes volume source, such as `emptyDir`."""
     medium: str = ""
+    """`Memory` for an `emptyDir` that uses no disk."""
     size_limit: int | None = None
+    """The bytes in an `emptyDir` above which the pod is evicted."""
 
 
 class Toleration(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """A Kubernetes toleration. It affects only pod admission under node pressure."""
 
     key: str = ""
+    """The taint, such as `node.kubernetes.io/memory-pressure`. Empty for all taints."""
     operator: str = ""
+    """`Exists` for any value of the taint, or `Equal`, which is the default."""
     value: str = ""
+    """What `Equal` compares the taint's value with."""
     effect: str = ""
+    """The taint's effect, such as `NoSchedule`. Empty for all effects."""
 
 
 class DeclaredResponder(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """A responder that a pod lists for its own eviction. The deadlines are an evictd extension."""
 
     name: str = ""
+    """Its `{domain}/{key}`, such as `acme.io/drain`."""
     priority: int | None = None
+    """From 1,000 to 100,000. Higher priorities run first."""
     start_deadline_seconds: float | None = None
+    """The longest silence before its first report."""
     heartbeat_deadline_seconds: float | None = None
+    """The longest silence between its reports."""
 
 
 class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """One workload: a container, a cgroup, a systemd unit or a Kubernetes pod.
-
-    A resource listed in `requests` or `limits` is the effective total and is not summed from
-    containers. `critical` marks the pod critical in addition to the kubelet's rules. `protected`
-    exempts it from eviction.
-    """
+    """One workload: a container, a cgroup, a systemd unit or a Kubernetes pod."""
 
     namespace: Segment
+    """The workload's group, such as its Compose project."""
     name: Segment
+    """Unique within the namespace, and the same after a restart."""
     uid: Uid
+    """Identifies the instance. A generated one lasts until the pod is gone or the evaluator
+    restarts.
+    """
     runtime: str = ""
+    """What runs it, such as `docker` or `kubernetes`. Empty for a simulated workload."""
     runtime_id: str = ""
+    """How its runtime identifies it, such as the container's ID."""
     priority: int | None = None
+    """A lower one is evicted earlier. The default is 0."""
     critical: bool = False
+    """Exempts it from every eviction, as the kubelet does its critical pods."""
     protected: bool = False
+    """Exempts it from every eviction, except for its own `restartAbove`."""
     labelled: bool = False
     """True if a valid evictd label or a `workloads` entry opts it in to `candidates: labelled`."""
-    phase: str = "Running"
+    phase: Annotated[str, OneOf("PodPhase")] = "Running"
     ready: bool = True
+    """It serves, and so counts as available in a disruption budget."""
     start_time: Timestamp | None = None
+    """When this instance started."""
     deletion_time: Timestamp | None = None
+    """Set while a Kubernetes pod is terminating."""
     termination_grace_period_seconds: int | None = None
+    """The time between SIGTERM and SIGKILL that the workload asks for."""
     has_default_grace_period: bool = False
     """True if its grace period is only assumed, because its engine has a default that it does not
     report.
     """
     qos_class: str | None = None
+    """`Guaranteed`, `Burstable` or `BestEffort`. If omitted, its requests and limits decide."""
     labels: dict[str, str] = {}
     """Values of a container's labels that evictd does not read are hashed, as `hmac:KEY:DIGEST`."""
     annotations: dict[str, str] = {}
+    """Those of a Kubernetes pod. They mark a static pod, which is critical."""
     group: str | None = None
+    """Workloads with the same one are stopped and restored together."""
     depends_on: tuple[str, ...] = ()
-    restore: str = "auto"
-    action: str = "stop"
-    """How to evict the workload: `stop`, `restart` (stop and start again immediately) or `webhook`
-    (left to the configured webhooks unless the request is Hard).
-    """
+    """The workloads that it needs, which stop after it and start before it."""
+    restore: Annotated[str, OneOf("RestorePolicy")] = "auto"
+    action: Annotated[str, OneOf("EvictionAction")] = "stop"
     managed_by: str | None = None
+    """What else manages it, such as systemd or an orchestrator, if anything."""
     scheduling_group: str | None = None
+    """Its Kubernetes pod group. No request can evict a member on its own."""
     requests: Resources = {}
+    """What it has reserved, in bytes or cores by resource name. An entry replaces the sum of its
+    containers.
+    """
     limits: Resources = {}
+    """The most that it may use, in bytes or cores by resource name. An entry replaces the sum of
+    its containers.
+    """
     pod_resources: PodResources | None = None
     overhead: Resources = {}
+    """What its runtime uses, in bytes or cores, which is added to its containers' requests."""
     eviction_responders: tuple[DeclaredResponder, ...] = ()
+    """The responders to run before the stop, each with `name` and `priority`."""
     containers: tuple[Container, ...] = ()
+    """The containers that run for its whole life. Their requests add up."""
     init_containers: tuple[Container, ...] = ()
+    """The containers that start before the others, including sidecars."""
     ephemeral_containers: tuple[Container, ...] = ()
+    """The containers that were added for debugging."""
     volumes: tuple[Volume, ...] = ()
+    """Its volumes, whose kinds decide which ones count as local storage."""
     tolerations: tuple[Toleration, ...] = ()
+    """The taints despite which the node admits it."""
     stats: PodStatistics | None = None
+    """Its usage, as a pod entry of the kubelet's Summary API. Omitted if it is unknown."""
     protected_reason: str | None = None
     """Why the runtime protects the workload although its owner did not ask for protection."""
     disk_usage_error: str | None = None
@@ -288,33 +354,29 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     """True if one of its published ports is 53."""
     has_own_entry: bool = False
     """True if an entry under `workloads` names it without a wildcard."""
-    role: str = ""
-    """A container's likely role: `DataStore`, `Broker`, `Proxy`, `Network`, `Job` or `Application`.
-    If it is empty, evictd guesses from `image` and the name.
-    """
-    role_evidence: str = ""
-    """What shows a role other than `Application`: `Image`, `Program`, `Port` or `Name`."""
+    role: Annotated[str, OneOf("Role")] = ""
+    """A container's likely role. If it is empty, evictd guesses from `image` and the name."""
+    role_evidence: Annotated[str, OneOf("Evidence")] = ""
     product: str = ""
     """The server that this evidence points to, such as `postgres`; empty if it is unknown."""
     resolves_names: bool = False
     """True for a proxy whose entry says that it looks up its upstreams' names while it runs."""
-    implicit_protection: str = ""
-    """`Image` or `AutoRemove` if it is `protected` only by an inherited label, or by `--rm`."""
+    implicit_protection: Annotated[str, OneOf("ImplicitProtection")] = ""
     ignored_opt_ins: tuple[str, ...] = ()
     """The labels that would opt this unlisted container in, if they did not come from its image."""
 
 
 class SignalReading(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """The value of one eviction signal.
-
-    `time` defaults to the observation's time. `views` has alternative calculations of `available`,
-    from which the profile selects one.
-    """
+    """The value of one eviction signal."""
 
     available: Number
+    """What is left, in the signal's unit. Thresholds are compared with it."""
     capacity: Number
+    """The total, to which a threshold's percentage refers."""
     time: Timestamp | None = None
+    """When it was measured. The default is the observation's time."""
     views: dict[str, Number] = {}
+    """Alternative calculations of `available` by name, from which the profile selects one."""
     stall_seconds: float | None = None
     """For a PSI signal, the kernel's cumulative stall time, which does not lag like the average."""
     time_unknown: bool = False
@@ -331,8 +393,13 @@ class Layout(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tr
     """Which file systems are distinct, and where the container engine stores its data."""
 
     dedicated_image_fs: bool = False
+    """`imagefs` is not `nodefs`. Pods are then ranked by their writable layers for the former, and
+    by their logs and volumes for the latter.
+    """
     dedicated_container_fs: bool = False
+    """`imagefs` holds only images, and the writable layers are on `containerfs`."""
     error: str | None = None
+    """Why the layout could not be determined, if so."""
     data_disks: tuple[str, ...] = ()
     """The further file systems that containers write to, such as `disk:mnt:data` for `/mnt/data`.
     Each has the signals `available` and `inodesFree`.
@@ -346,51 +413,67 @@ class Layout(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=Tr
 
 
 class HostProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """The total usage of `count` processes of one name that run outside all workloads.
-
-    `pid` identifies the largest. `memory_bytes` is anonymous and swapped memory.
-    """
+    """The total usage of the processes of one name that run outside all workloads."""
 
     name: str
+    """Their program, as the kernel abbreviates it."""
     pid: int
+    """That of the largest one."""
     count: int = 1
+    """The number of processes with this name."""
     memory_bytes: int = 0
+    """Their anonymous and swapped memory."""
     threads: int = 1
+    """The number of PIDs that they hold together."""
 
 
 class TrackedProcess(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """One process outside all workloads, whose growth is measured like a workload's.
-
-    `uid` differs for a later process with the same PID. `memory_bytes` is anonymous and swapped
-    memory. `unit` is its systemd service, if it has one.
-    """
+    """One process outside all workloads, whose growth is measured like a workload's."""
 
     name: str
+    """Its program, as the kernel abbreviates it."""
     pid: int
+    """Its ID on the host."""
     uid: Uid
+    """Differs for a later process with the same PID."""
     start_time: Timestamp | None = None
+    """When the process started, if that is known."""
     memory_bytes: int = 0
+    """Its anonymous and swapped memory."""
     unit: str = ""
+    """Its systemd service, if it has one."""
     oom_score_adj: int = 0
+    """Its bias for the kernel's OOM killer, from -1000 (never killed) to 1000."""
 
 
 class Observation(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """A sample of one node's signals and workloads. Without `pods`, it updates only the signals.
-
-    This is the complete form. A publisher may omit `node`, `time` and pod UIDs and use quantities
-    such as "400Mi"; the evaluator then republishes the observation in this form.
-    """
+    """A sample of one node's signals and workloads."""
 
     node: Segment
+    """The same as in the topic."""
     time: Timestamp
+    """When it was taken. Without `sequence`, it must be within 90 minutes of evictd's clock."""
     signals: dict[str, SignalReading]
+    """The readings by the name of the signal, each with `available` and `capacity`."""
     sequence: int | None = None
+    """Must increase with each observation. The default is `time` in milliseconds."""
     boot_id: str | None = None
+    """Changes with each boot of the node, which restarts the grace periods."""
     uptime_seconds: float | None = None
+    """The time since that boot, by which durations are measured if the clock jumps."""
     interval_seconds: float | None = None
+    """The longest time until the next sample. After three intervals without one, but at least 15 s,
+    the observation is stale.
+    """
     layout: Layout | None = None
+    """Which file systems are separate. The default is the node's last layout, or else one file
+    system.
+    """
     pods: tuple[Pod, ...] | None = None
+    """All workloads, each with `namespace` and `name`. Omit the list to update only the signals."""
     pods_complete: bool = True
+    """A workload that `pods` does not list is gone. If false, the list only updates the known ones.
+    """
     processes: tuple[HostProcess, ...] = ()
     """The largest host processes. Reported only near memory or PID pressure."""
     tracked_processes: tuple[TrackedProcess, ...] | None = None

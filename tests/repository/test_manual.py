@@ -10,14 +10,21 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.repository import command_list
+from tests.repository import command_list, field_tables
 
 from evictd.config.loader import load
 from evictd.interfaces.cli.commands import SUBCOMMANDS
 
 ROOT = Path(__file__).parents[2]
 MANUAL = ROOT / "docs"
-FILES = sorted((*ROOT.glob("*.md"), *ROOT.glob("examples/*/*.md"), *MANUAL.rglob("*.md")))
+FILES = sorted(
+    (
+        *ROOT.glob("*.md"),
+        *ROOT.glob("schemas/*.md"),
+        *ROOT.glob("examples/*/*.md"),
+        *MANUAL.rglob("*.md"),
+    )
+)
 CODE_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
 RELATIVE_LINK = re.compile(r"\]\(([^):#]*)(?:#([^)]*))?\)")
 CITATION = re.compile(r"(?<![\w/])(?:\.\./)*(docs/[\w/.-]*\w)(?:#([\w-]+))?")
@@ -120,6 +127,12 @@ def test_six_short_pages_come_first_and_need_no_glossary() -> None:
 def test_command_reference_is_current() -> None:
     page = command_list.PAGE.read_text()
     assert page == command_list.format_page(), f"run python -m {command_list.__name__}"
+
+
+@pytest.mark.parametrize("page", field_tables.PAGES, ids=lambda page: page.stem)
+def test_field_tables_are_current(page: Path) -> None:
+    text = page.read_text()
+    assert text == field_tables.update_tables(text), f"run python -m {field_tables.__name__}"
 
 
 @pytest.mark.parametrize("name", SUBCOMMANDS)

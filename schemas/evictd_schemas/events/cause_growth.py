@@ -16,33 +16,25 @@ Seconds = Annotated[float, Meta(ge=0, le=2**63 - 1)]
 
 
 class CauseGrowth(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """How much `workload` has grown, in the unit of the signal, such as bytes or PIDs.
-
-    It takes one of four forms:
-
-    - A workload's memory or PIDs: its usage rose from `before` to `amount` in `seconds`.
-    - One process of a workload: `program` is set to its name, and its memory rose from `before` to
-      `amount`. `seconds` is 0.
-    - A restart for `restartAbove`: `restart_above` is set to that level in bytes, and `amount` is
-      the usage that exceeds it. `before` is None and `seconds` is 0.
-    - A disk: `amount` is what the workload wrote in `seconds`, and not a total. `before` is None.
-
-    The other fields:
-
-    - `workload`: `namespace/name`, or empty for usage outside all workloads.
-    - `replicas`, `service_growth`: how many replicas of its service grew, and their total growth;
-      both are 0 if it grew alone.
-    - `starved`: the workload that the growth has starved of memory, or empty if there is none.
-    - `is_automatic`: no label or entry opts `workload` in; only `candidates: auto` does.
-    """
+    """How much the cause has grown, in the unit of the signal, such as bytes or PIDs."""
 
     workload: Name = ""
+    """Its `namespace/name`, or empty for usage outside all workloads."""
     before: Amount | None = None
+    """Its usage before the growth. None for a disk, and for `restart_above`."""
     amount: Amount
+    """Its usage after the growth. For a disk, what it wrote in `seconds`, and not a total."""
     seconds: Seconds = 0
+    """The time that the growth took. It is 0 with `program` or `restart_above`."""
     restart_above: Amount | None = None
+    """For a restart, the level in bytes that `amount` exceeds."""
     program: Name = ""
+    """If set, `before` and `amount` are the memory of this one process of the workload."""
     replicas: Amount = 0
+    """How many replicas of its service grew; 0 if it grew alone."""
     service_growth: Amount = 0
+    """The total growth of those replicas; 0 if it grew alone."""
     starved: Name = ""
+    """The workload that the growth has starved of memory, or empty if there is none."""
     is_automatic: bool = False
+    """No label or entry opts `workload` in; only `candidates: auto` does."""

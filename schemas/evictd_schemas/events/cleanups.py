@@ -17,10 +17,15 @@ class CleanupEvent(SignalEvent, frozen=True, kw_only=True):
     notification = "reclaimed"
 
     dry_run: bool = False
+    """Nothing was removed, and `steps` says what would have been."""
     freed_bytes: int | None = None
+    """The gain in free space from all steps."""
     enough: bool | None = None
+    """The cleanup has reached its target."""
     errors: tuple[str, ...] | None = None
+    """Why steps have failed. Empty if none has."""
     steps: tuple[StepOutcome, ...] = ()
+    """The result of each step, in the order in which they ran."""
 
     @property
     def notification_kind(self) -> NotificationKind | None:
@@ -45,6 +50,7 @@ class ReclaimFinished(CleanupEvent, frozen=True, kw_only=True):
     incident_nouns = ("log truncation", "log truncations")
 
     freed_inodes: int | None = None
+    """The gain in free inodes from all steps."""
 
     @property
     def inapplicable_keys(self) -> tuple[str, ...]:
@@ -57,4 +63,6 @@ class ImageGCFinished(CleanupEvent, frozen=True, kw_only=True):
     title = "Image cleanup"
 
     usage_percent: Number | None = None
+    """How full the file system was before the cleanup."""
     usage_percent_after: Number | None = None
+    """How full it is after the cleanup."""

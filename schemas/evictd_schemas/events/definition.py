@@ -128,6 +128,7 @@ class SignalEvent(EventData, frozen=True, kw_only=True):
     report_role: ClassVar[ReportRole | None] = ReportRole.FINDING
 
     signal: str | None = None
+    """The signal that it concerns, such as `memory.available`. None if it concerns none."""
 
     @property
     def is_in_report(self) -> bool:

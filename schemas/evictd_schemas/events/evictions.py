@@ -6,10 +6,10 @@ field is omitted while it has its default.
 """
 
 from enum import StrEnum
-from typing import ClassVar
+from typing import Annotated, ClassVar
 
 from evictd_schemas import PodReference
-from evictd_schemas.common import Timestamp
+from evictd_schemas.common import OneOf, Timestamp
 from evictd_schemas.events.cause_growth import CauseGrowth
 from evictd_schemas.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd_schemas.events.offender import Offender
@@ -20,7 +20,7 @@ from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ConditionReason
 
 
 class Outlook(StrEnum):
-    """The values of `restore` in an `Evicted` event."""
+    """Whether and how an evicted workload runs again."""
 
     AUTOMATIC = "auto"
     BACK_OFF = "backOff"
@@ -38,10 +38,14 @@ class EvictionRequested(SignalEvent, frozen=True, kw_only=True):
     report_role = ReportRole.ACTION
 
     node: str = ""
+    """The same as in the topic."""
     requester: str = ""
+    """Its `{domain}/{key}`, such as `evictd.io/node-pressure`."""
     request: str = ""
-    type: str = ""
+    """The last level of the request's topic."""
+    type: Annotated[str, OneOf("RequestType")] = ""
     dry_run: bool = False
+    """The request stops nothing."""
     offender: IfSet[Offender | None] = None
     growth: IfSet[CauseGrowth | None] = None
 
@@ -51,7 +55,10 @@ class EvictionRequested(SignalEvent, frozen=True, kw_only=True):
 
 
 class RequesterWithdrew(EventData, frozen=True, kw_only=True):
-    """A `requester` no longer wants an eviction, which continues for the other `requesters`."""
+    """One requester no longer wants an eviction, which continues for others.
+
+    The last withdrawal causes `EvictionCanceled` instead.
+    """
 
     title = "Requester withdrew"
 
@@ -59,13 +66,14 @@ class RequesterWithdrew(EventData, frozen=True, kw_only=True):
     eviction: str = ""
     dry_run: bool = False
     drain: IfSet[str | None] = None
-    """The reason of the drain that the eviction is part of."""
     requester: str = ""
+    """The `{domain}/{key}` of the one that has withdrawn."""
     requesters: tuple[str, ...] = ()
+    """Those that still want the eviction."""
 
 
 class RespondersOmitted(EventData, frozen=True, kw_only=True):
-    """These `responders` select the target, but do not fit in the chain of its new Eviction."""
+    """Some responders select the target, but do not fit in the chain of its new Eviction."""
 
     title = "Responders omitted"
     severity = Level.WARNING
@@ -74,19 +82,19 @@ class RespondersOmitted(EventData, frozen=True, kw_only=True):
     eviction: str = ""
     dry_run: bool = False
     drain: IfSet[str | None] = None
-    """The reason of the drain that the eviction is part of."""
     responders: tuple[str, ...] = ()
+    """The first few that are left out."""
 
 
 class ResponderEvent(EventData, frozen=True, kw_only=True):
-    """An event about one `responder` of the Eviction with the name `eviction`."""
+    """An event about one responder of an Eviction."""
 
     node: str = ""
     eviction: str = ""
     dry_run: bool = False
     drain: IfSet[str | None] = None
-    """The reason of the drain that the eviction is part of."""
     responder: str = ""
+    """Its `{domain}/{key}`, such as `acme.io/drain`."""
 
 
 class ResponderTransition(ResponderEvent, frozen=True, kw_only=True):
@@ -95,6 +103,7 @@ class ResponderTransition(ResponderEvent, frozen=True, kw_only=True):
     interrupted_reason: str | None = None
     deadline_time: Timestamp | None = None
     report: str = ""
+    """The `message` of the responder's last report."""
     failed: bool = False
 
     @property
@@ -107,35 +116,45 @@ class ResponderTransition(ResponderEvent, frozen=True, kw_only=True):
 
 
 class ResponderActive(ResponderTransition, frozen=True):
+    """It is a responder's turn to work on an Eviction."""
+
     title = "Responder started"
 
 
 class ResponderInterrupted(ResponderTransition, frozen=True):
+    """A responder has lost its turn before it completed."""
+
     title = "Responder interrupted"
     severity = Level.WARNING
 
 
 class ResponderCompleted(ResponderTransition, frozen=True):
+    """A responder has handed over to the next one, with or without success."""
+
     title = "Responder finished"
 
 
 class ResponderStale(ResponderEvent, frozen=True, kw_only=True):
-    """The active responder has sent no heartbeat since `last_sign_time`."""
+    """The active responder's heartbeats are overdue, but its deadline has not passed."""
 
     title = "Responder silent"
     severity = Level.WARNING
 
     last_sign_time: Timestamp | None = None
+    """The time of its last heartbeat, or else of its activation."""
 
 
 class EvictionResult(SignalEvent, frozen=True, kw_only=True):
-    """The Eviction with the name `eviction` has ended. `signal` is None without pressure."""
+    """An Eviction has ended. `signal` is None without pressure."""
 
     report_role: ClassVar[ReportRole | None] = ReportRole.OUTCOME
 
     node: str = ""
+    """The same as in the topic."""
     eviction: str = ""
+    """The Eviction's `metadata.name`, such as `pod-1-web`."""
     dry_run: bool = False
+    """The Eviction is a dry run, which stops nothing."""
     drain: IfSet[str | None] = None
     """The reason of the drain that the eviction is part of."""
 
@@ -152,6 +171,7 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     metric_outcome = "evicted"
 
     pod: PodReference | None = None
+    """The instance that has terminated."""
     service: IfSet[str] = ""
     """Its service, if that has another name, as it does for a replica."""
     cause: IfSet[str] = ""
@@ -167,17 +187,23 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     followers: IfSet[tuple[str, ...]] = ()
     """The first few workloads that are evicted after it, because they stop together."""
     requesters: tuple[str, ...] = ()
+    """The `{domain}/{key}` of each requester that wanted the eviction at its end."""
     responder: str | None = None
     """The last responder that started, or None if none did or the kernel ended the target."""
     failed_responders: tuple[str, ...] = ()
+    """The responders that completed with an error."""
     interrupted_responders: tuple[str, ...] = ()
+    """The responders that lost their turn while they were working."""
     skipped_responders: tuple[str, ...] = ()
+    """The responders that did not get to do their work."""
     force_killed: bool = False
+    """The stop ended with SIGKILL."""
     warnings: tuple[str, ...] = ()
     """Why work may have been lost; empty after a clean stop."""
     restarting: bool = False
+    """It is started again at once, and `RunningAgain` follows."""
     returns_soon: IfSet[bool] = False
-    """The evictor plans to restore it at once, which amounts to a restart."""
+    """The evictor plans to restore it at once, and `Restored` follows."""
     restore: IfSet[Outlook | None] = None
     outlook: str | None = None
     """A clause that says when or how it runs again, or empty. None in earlier releases."""
@@ -186,9 +212,12 @@ class Evicted(EvictionResult, frozen=True, kw_only=True):
     frees_space: IfSet[bool] = False
     """Under disk pressure, the stop has closed deleted files."""
     oom_killed: IfSet[bool] = False
+    """The kernel's OOM killer ended it before evictd could."""
     forced: Forced | None = None
     took_seconds: float = 0
+    """The time from the creation of the Eviction to its end, in whole seconds."""
     simulated: IfSet[bool] = False
+    """It is on a demo node, so nothing was really stopped."""
 
     @property
     def is_restart(self) -> bool:
@@ -211,7 +240,9 @@ class ProcessEvicted(SignalEvent, frozen=True, kw_only=True):
     target: str = ""
     """The request's target, `namespace/WORKLOAD.PROGRAM-PID`."""
     service: str | None = None
+    """The service of the workload that it ran in."""
     program: str | None = None
+    """The name of the process, without arguments."""
     offender: IfSet[Offender | None] = None
     growth: IfSet[CauseGrowth | None] = None
 
@@ -219,10 +250,12 @@ class ProcessEvicted(SignalEvent, frozen=True, kw_only=True):
 class NotEvicted(EvictionResult, frozen=True, kw_only=True):
     """An Eviction has ended, and its target still runs."""
 
-    cause: str = ""
+    cause: Annotated[str, OneOf("ConditionReason")] = ""
     """The reason of the Failed condition."""
-    mode: str = ""
+    mode: Annotated[str, OneOf("Mode")] = ""
+    """The node's mode, which may be why nothing was stopped."""
     round: int = 0
+    """How often the whole chain ended without evicting the target before this Eviction."""
 
 
 class EvictionFailed(NotEvicted, frozen=True, kw_only=True):
@@ -247,18 +280,22 @@ class EvictionFailed(NotEvicted, frozen=True, kw_only=True):
 
 
 class EvictionCanceled(NotEvicted, frozen=True):
+    """An Eviction has ended because all of its requests were withdrawn."""
+
     title = "Eviction canceled"
     metric_outcome = "canceled"
 
 
 class DryRunFinished(NotEvicted, frozen=True):
+    """A dry run has passed through all of its responders, and stopped nothing."""
+
     title = "Dry run finished"
     report_role = None  # It adds nothing to its request.
     metric_outcome = "dry_run"
 
 
 class ProcessEvictionFailed(SignalEvent, frozen=True, kw_only=True):
-    """Ending one process of `pod` has failed. It is not notified if an eviction follows."""
+    """Ending one process of a workload has failed. It is not notified if an eviction follows."""
 
     title = "Ending a process failed"
     severity = Level.WARNING
@@ -266,10 +303,12 @@ class ProcessEvictionFailed(SignalEvent, frozen=True, kw_only=True):
     is_always_news = True
 
     pod: PodReference | None = None
+    """The workload that the process ran in."""
     program: str = ""
-    outcome: str = ""
-    """A `ProcessOutcome`."""
+    """The name of the process, without arguments."""
+    outcome: Annotated[str, OneOf("ProcessOutcome")] = ""
     needs_operator: bool = False
+    """The process was not replaced, and evictd may not restart the workload."""
 
     @property
     def notification_kind(self) -> NotificationKind | None:
@@ -279,7 +318,7 @@ class ProcessEvictionFailed(SignalEvent, frozen=True, kw_only=True):
 
 
 class EvictionLoop(EventData, frozen=True, kw_only=True):
-    """A workload or its processes have had this many `evictions` in `seconds`."""
+    """A workload or its processes were evicted a third time in an hour, not counting requests."""
 
     title = "Repeated evictions"
     severity = Level.WARNING
@@ -288,8 +327,11 @@ class EvictionLoop(EventData, frozen=True, kw_only=True):
     report_role = ReportRole.ACTION
 
     pod: PodReference | None = None
+    """The instance that was evicted last."""
     evictions: int = 0
+    """Their number in `seconds`."""
     seconds: float = 0
+    """The length of the period that was counted."""
     owner: IfSet[str] = ""
     """On Kubernetes, the owner of the evicted pods."""
     service: IfSet[str | None] = None

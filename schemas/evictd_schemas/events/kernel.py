@@ -5,14 +5,17 @@ A class with a `title` is one event, and its other class variables select where 
 workload at fault, so that a notification can advise on it.
 """
 
+from typing import Annotated
+
 from evictd_schemas import Cause, PodReference
+from evictd_schemas.common import OneOf
 from evictd_schemas.events.definition import EventData, IfSet, Level, ReportRole, SignalEvent
 from evictd_schemas.events.offender import Offender
 from evictd_schemas.integrations import NotificationKind
 
 
 class SystemOOM(EventData, frozen=True, kw_only=True):
-    """The kernel has killed processes. `OomKill` describes the fields that it has too."""
+    """The kernel's OOM killer has killed processes."""
 
     title = "Killed by the kernel"
     severity = Level.ERROR
@@ -44,7 +47,7 @@ class SystemOOM(EventData, frozen=True, kw_only=True):
 
 
 class OOMKillLoop(SignalEvent, frozen=True, kw_only=True):
-    """The kernel keeps killing processes of one workload, and has killed this many `processes`."""
+    """The kernel keeps killing processes of one workload."""
 
     title = "Repeated kernel kills"
     severity = Level.ERROR
@@ -52,27 +55,37 @@ class OOMKillLoop(SignalEvent, frozen=True, kw_only=True):
     report_role = ReportRole.ACTION
 
     pod: PodReference | None = None
+    """The workload's latest instance that lost a process."""
     processes: int = 0
+    """The number of processes killed in `seconds`."""
     seconds: float = 0
-    limit: str = "unknown"
+    """The length of the period that was counted."""
+    limit: Annotated[str, OneOf("Limit")] = "unknown"
     remedy: str = ""
+    """What the operator can do, in words."""
 
 
 class OOMScoreRaised(SignalEvent, frozen=True, kw_only=True):
-    """The kernel will kill the `processes` of the cause of memory pressure first."""
+    """The kernel will kill the cause of memory pressure first."""
 
     title = "OOM score raised"
     severity = Level.WARNING
 
     pod: PodReference | None = None
+    """The workload, or the host process as `host/NAME-PID`."""
     processes: int = 0
+    """The number of processes whose score was raised."""
     cause: Cause | None = None
     unit: IfSet[str] = ""
     """The systemd service of a host process."""
 
 
 class OOMScoreRestored(SignalEvent, frozen=True, kw_only=True):
+    """A former cause of memory pressure has its own OOM score again."""
+
     title = "OOM score restored"
 
     pod: PodReference | None = None
+    """The workload, or the host process as `host/NAME-PID`."""
     processes: int = 0
+    """The number of processes whose score was reset."""

@@ -24,28 +24,28 @@ class Excess(StrEnum):
 
 
 class Offender(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """The service that caused an incident. Amounts are bytes or PIDs, and None if unknown.
-
-    - `workload`: empty if a disk is filling, and no workload explains that.
-    - `normal`: the highest usage that it has held steadily.
-    - `at_limit`: `peak` is its own limit, so the host was not short.
-    - `restartable`: it has no `restartAbove`, and that setting would work for it.
-    - `program`: the process of the workload that grew, if any.
-    - `image`: set for a job whose name changes with each run.
-    - `ceiling`: the most that it can use without putting the host under pressure.
-    - `is_pool`: the number of processes of `program` has grown, not their size.
-    - `disk`: the mount point of the data disk that it fills.
-    """
+    """The service that caused an incident. Amounts are bytes or PIDs, and omitted if unknown."""
 
     workload: Name
+    """Its `namespace/name`. Empty if a disk is filling, and no workload explains that."""
     excess: Excess
     normal: Amount | None = None
+    """The highest usage that it has held steadily."""
     peak: Amount | None = None
+    """The usage that it reached in the incident."""
     at_limit: bool = False
+    """`peak` is its own limit, so the host was not short."""
     runtime: Name = ""
+    """As in its pod. It decides how a limit is set."""
     restartable: bool = False
+    """It has no `restartAbove`, and that setting would work for it."""
     program: Name = ""
+    """The process of the workload that grew, if any."""
     image: Name = ""
+    """Set for a job whose name changes with each run."""
     ceiling: Amount | None = None
+    """The most that it can use without putting the host under pressure."""
     is_pool: bool = False
+    """The number of processes of `program` has grown, not their size."""
     disk: Name = ""
+    """The mount point of the data disk that it fills."""

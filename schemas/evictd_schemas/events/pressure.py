@@ -7,10 +7,12 @@ stopped in the cause's place. A *hold* is an operator's command that pauses a wo
 and restore.
 """
 
+from typing import Annotated
+
 from msgspec import Struct
 
 from evictd_schemas import Number, PodReference
-from evictd_schemas.common import Timestamp
+from evictd_schemas.common import OneOf, Timestamp
 from evictd_schemas.events.cause_growth import CauseGrowth
 from evictd_schemas.events.definition import EventData, IfSet, Level, SignalEvent
 from evictd_schemas.events.offender import Offender
@@ -20,7 +22,7 @@ from evictd_schemas.relief import Cause, Shortfall
 
 
 class ThresholdReading(Struct, frozen=True, kw_only=True):
-    """A threshold's configured `value`, and the reading of its signal."""
+    """A threshold, and the reading of its signal."""
 
     signal: str
     value: str
@@ -29,54 +31,72 @@ class ThresholdReading(Struct, frozen=True, kw_only=True):
 
 
 class ConditionEvent(EventData, frozen=True, kw_only=True):
-    """A node `condition` has become True or False. The condition has the same reason."""
+    """A node condition has become True or False. The condition has the same reason."""
 
-    condition: str = ""
+    condition: Annotated[str, OneOf("ConditionType")] = ""
     thresholds: tuple[ThresholdReading, ...] = ()
+    """The thresholds that belong to this condition."""
 
 
 class NodeHasInsufficientMemory(ConditionEvent, frozen=True):
+    """A memory threshold is met, so MemoryPressure has become True."""
+
     title = "Memory pressure"
     severity = Level.WARNING
     shows_pressure = True
 
 
 class NodeHasSufficientMemory(ConditionEvent, frozen=True):
+    """No memory threshold is met, so MemoryPressure has become False."""
+
     title = "Memory pressure ended"
 
 
 class NodeHasDiskPressure(ConditionEvent, frozen=True):
+    """A disk threshold is met, so DiskPressure has become True."""
+
     title = "Disk pressure"
     severity = Level.WARNING
     shows_pressure = True
 
 
 class NodeHasNoDiskPressure(ConditionEvent, frozen=True):
+    """No disk threshold is met, so DiskPressure has become False."""
+
     title = "Disk pressure ended"
 
 
 class NodeHasInsufficientPID(ConditionEvent, frozen=True):
+    """A PID threshold is met, so PIDPressure has become True."""
+
     title = "PID pressure"
     severity = Level.WARNING
     shows_pressure = True
 
 
 class NodeHasSufficientPID(ConditionEvent, frozen=True):
+    """No PID threshold is met, so PIDPressure has become False."""
+
     title = "PID pressure ended"
 
 
 class ThresholdEvent(SignalEvent, frozen=True, kw_only=True):
     """An event about a met threshold. Amounts are in the unit of `signal`."""
 
-    resource: str = ""
+    resource: Annotated[str, OneOf("Resource")] = ""
     available: Number | None = None
+    """The reading of the signal, in its unit."""
     threshold: int | None = None
+    """The absolute amount of `value`, in the signal's unit."""
     value: str = ""
     """The threshold as configured, such as `10%`."""
     hard: bool | None = None
+    """The threshold has no grace period."""
 
 
 class EvictionThresholdMet(ThresholdEvent, frozen=True):
+    """A threshold is due, so the evictor begins to reclaim its resource."""
+
     title = "Threshold met"
     severity = Level.WARNING
     shows_pressure = True
@@ -95,6 +115,7 @@ class WouldEvict(ThresholdEvent, frozen=True, kw_only=True):
     restart_above: IfSet[str | None] = None
     """Set if it would be restarted, in which case the event describes no threshold."""
     pod: PodReference | None = None
+    """The workload that `act` mode would stop or restart."""
     offender: IfSet[Offender | None] = None
     growth: IfSet[CauseGrowth | None] = None
 
@@ -105,17 +126,20 @@ class WouldEvict(ThresholdEvent, frozen=True, kw_only=True):
 
 
 class RankedConsumer(Struct, frozen=True, kw_only=True):
-    """A workload's `namespace/name`, its usage, and its verdict in the ranking."""
+    """One of the largest workloads in the ranking."""
 
     pod: str
+    """Its `namespace/name`."""
     usage: Number | None
-    verdict: str
+    """What it uses, in the signal's unit. None if that is not measured."""
+    verdict: Annotated[str, OneOf("Verdict")]
 
 
 class GrowingWorkload(Struct, frozen=True, kw_only=True, rename="camel"):
-    """A workload's `namespace/name`, and how much of a disk it has taken in `seconds`."""
+    """A workload that is filling a disk. Amounts are bytes or inodes."""
 
     pod: str
+    """Its `namespace/name`."""
     grown: Number
     seconds: float
     per_second: float
@@ -136,13 +160,17 @@ class NothingLeftToEvict(ThresholdEvent, frozen=True, kw_only=True):
     processes: IfSet[tuple[HostProcess, ...] | None] = None
     """With a `shortfall` of memory or PIDs, the largest host processes."""
     lost: IfSet[Number | None] = None
-    """What a disk has lost in `lost_seconds`. No workload in `growing` took `lost_unattributed`."""
+    """What a disk has lost in `lost_seconds`, in bytes or inodes."""
     lost_seconds: IfSet[float | None] = None
+    """The time between the two scans that measured `lost`."""
     lost_unattributed: IfSet[Number | None] = None
+    """The part of `lost` that no workload in `growing` took."""
     growing: IfSet[tuple[GrowingWorkload, ...] | None] = None
+    """The workloads that fill the disk, fastest first."""
     used: IfSet[Number | None] = None
-    """The usage of a disk, of which `unattributed` belongs to no workload."""
+    """The usage of a disk, in bytes or inodes."""
     unattributed: IfSet[Number | None] = None
+    """The part of `used` that belongs to no workload."""
     kept: IfSet[tuple[Kept, ...]] = ()
     """What the cleanup has kept because of a setting."""
     writer: IfSet[str] = ""
@@ -167,7 +195,7 @@ class NothingLeftToEvict(ThresholdEvent, frozen=True, kw_only=True):
 
 
 class EvictionDidNotHelp(SignalEvent, frozen=True, kw_only=True):
-    """The `victims` were stopped in vain for `pod`. The fields are those of its `Beneficiary`."""
+    """Workloads were stopped in vain for the sake of another."""
 
     title = "Stop did not help"
     severity = Level.WARNING
@@ -186,13 +214,17 @@ class EvictionDidNotHelp(SignalEvent, frozen=True, kw_only=True):
 
 
 class GrowthAccelerated(SignalEvent, frozen=True, kw_only=True):
-    """`pod` grows clearly faster since the `victims` yielded to it. Rates are in bytes or PIDs."""
+    """A cause of pressure grows clearly faster since other workloads yielded to it."""
 
     title = "Faster growth after a stop"
     severity = Level.WARNING
     notification = "unrelieved"
 
     pod: PodReference | None = None
+    """The cause, which evictd cannot stop."""
     victims: tuple[PodReference, ...] = ()
+    """The workloads that were stopped in its place."""
     before_per_second: float = 0
+    """Its growth in bytes or PIDs before those stops."""
     after_per_second: float = 0
+    """Its growth in bytes or PIDs since those stops."""

@@ -29,7 +29,7 @@ FAILURE_PHRASES: dict[str, str] = {
 
 
 class RestartFailed(EventData, frozen=True, kw_only=True):
-    """A workload that evictd restarted `seconds` ago has not become ready. One event per restart.
+    """A workload that evictd restarted has not become ready. There is one event per restart.
 
     A start that the runtime refuses leaves the workload stopped, and causes `StillStopped` instead.
     """
@@ -43,6 +43,7 @@ class RestartFailed(EventData, frozen=True, kw_only=True):
     requested: bool = False
     """A request asked for the restart. Otherwise `action: restart` or `restartAbove` did."""
     seconds: float = 0
+    """The time since the restart."""
 
 
 class RunningAgain(EventData, frozen=True, kw_only=True):

@@ -24,7 +24,7 @@ class StoppedEvent(SignalEvent, frozen=True, kw_only=True):
 
 
 class Restored(StoppedEvent, frozen=True, kw_only=True):
-    """The workload runs again, `seconds` after its stop."""
+    """A workload that evictd had stopped runs again."""
 
     title = "Restored"
     restart_title = "Restarted"
@@ -35,9 +35,11 @@ class Restored(StoppedEvent, frozen=True, kw_only=True):
     ends_stop = True
 
     seconds: float = 0
+    """The time since its stop."""
     ordered: bool = False
     """evictd itself has started it."""
     address_changes: IfSet[tuple[AddressChange, ...]] = ()
+    """The IP addresses that differ from those before its stop."""
     drain: IfSet[str | None] = None
     """The reason of the drain that had stopped it."""
 
@@ -47,14 +49,16 @@ class Restored(StoppedEvent, frozen=True, kw_only=True):
 
 
 class StillStopped(StoppedEvent, frozen=True, kw_only=True):
-    """The workload has not been restored in `seconds`."""
+    """A workload that evictd stopped has not been restored for a long time."""
 
     title = "Still stopped"
     severity = Level.WARNING
     in_home_assistant = True
 
     seconds: float = 0
+    """The time since its stop."""
     why: str = ""
+    """What blocks its restore, in words."""
     start_error: IfSet[str] = ""
     """Set if a start after a requested stop has failed, which is reported at once."""
     unstartable: IfSet[bool] = False
@@ -73,7 +77,7 @@ class Forgotten(StoppedEvent, frozen=True, kw_only=True):
 
 
 class StillDrained(EventData, frozen=True, kw_only=True):
-    """After a reboot, a drain still leaves these `workloads` stopped."""
+    """After a reboot, a drain still leaves workloads stopped."""
 
     title = "Still drained"
     severity = Level.WARNING
@@ -81,6 +85,7 @@ class StillDrained(EventData, frozen=True, kw_only=True):
     is_always_news = True
 
     workloads: tuple[str, ...] = ()
+    """Their names, as `namespace/name`."""
 
 
 class AddressChanged(EventData, frozen=True, kw_only=True):
@@ -92,7 +97,9 @@ class AddressChanged(EventData, frozen=True, kw_only=True):
     is_always_news = True
 
     pod: PodReference | None = None
+    """The instance that has the new addresses."""
     address_changes: IfSet[tuple[AddressChange, ...]] = ()
+    """One entry for each network on which its address differs."""
     proxies: tuple[str, ...] = ()
     """The workloads whose `reloadCommand` is run for it."""
     stale_proxies: IfSet[tuple[str, ...]] = ()
@@ -110,12 +117,14 @@ class AddressChanged(EventData, frozen=True, kw_only=True):
 
 
 class ProxyReloaded(EventData, frozen=True, kw_only=True):
-    """A proxy's `reloadCommand` has succeeded. It has `recovered` if an earlier run had failed."""
+    """A proxy's `reloadCommand` has succeeded."""
 
     title = "Proxy reloaded"
 
     pod: PodReference | None = None
+    """The proxy's instance."""
     recovered: bool = False
+    """An earlier run had failed."""
 
 
 class ProxyReloadFailed(EventData, frozen=True, kw_only=True):
@@ -125,6 +134,8 @@ class ProxyReloadFailed(EventData, frozen=True, kw_only=True):
     severity = Level.ERROR
 
     pod: PodReference | None = None
+    """The proxy's instance."""
     problem: str = ""
+    """How the command has failed, in words."""
     repeated: bool = False
     """It has failed before, and will be tried again."""

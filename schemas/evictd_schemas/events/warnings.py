@@ -14,7 +14,7 @@ from evictd_schemas.events.offender import Offender
 
 
 class StuckAtLimit(SignalEvent, frozen=True, kw_only=True):
-    """A workload's own `limit`, in bytes or PIDs as `signal` says, keeps it from working."""
+    """A workload's own limit keeps it from working."""
 
     title = "Stuck at its limit"
     severity = Level.ERROR
@@ -26,7 +26,7 @@ class StuckAtLimit(SignalEvent, frozen=True, kw_only=True):
 
 
 class LeakSuspected(SignalEvent, frozen=True, kw_only=True):
-    """A workload or host process keeps growing. The fields are those of its `SuspectedLeak`."""
+    """A workload or host process keeps growing."""
 
     title = "Leak suspected"
     severity = Level.WARNING
@@ -41,6 +41,7 @@ class LeakSuspected(SignalEvent, frozen=True, kw_only=True):
     expected_time: Timestamp | None = None
     limit: int | None = None
     remedy: IfSet[str] = ""
+    """What the operator can do, in words."""
 
 
 class RestartAboveIgnored(SignalEvent, frozen=True, kw_only=True):
@@ -51,15 +52,15 @@ class RestartAboveIgnored(SignalEvent, frozen=True, kw_only=True):
     notification = "degraded"
 
     restart_above: str = ""
+    """The level as configured, such as `500Mi`."""
     pod: PodReference | None = None
+    """The instance that keeps running."""
     why: str = ""
+    """What prevents the restart, in words."""
 
 
 class DiskFilling(SignalEvent, frozen=True, kw_only=True):
-    """A disk is expected to fill. The fields before `urgent` are those of its `GrowthForecast`.
-
-    The event's subject is the writer, if a workload is to blame.
-    """
+    """A disk is expected to fill. The event's subject is the writer, if a workload is to blame."""
 
     title = "Disk filling"
     severity = Level.WARNING
@@ -95,6 +96,7 @@ class DiskFilling(SignalEvent, frozen=True, kw_only=True):
     outlook: str = ""
     """A clause that says what will happen, and when."""
     remedy: str = ""
+    """What the operator can do, in words."""
     offender: IfSet[Offender | None] = None
 
 
@@ -111,9 +113,12 @@ class DiskFull(SignalEvent, frozen=True, kw_only=True):
     incident_nouns = ("full disk", "full disks")
 
     available: Number | None = None
+    """What is left, in bytes or inodes as `signal` says."""
     capacity: Number | None = None
+    """The size of the disk, in the same unit."""
     growth: IfSet[CauseGrowth | None] = None
     remedy: str = ""
+    """What the operator can do, in words."""
     offender: IfSet[Offender | None] = None
 
     @property

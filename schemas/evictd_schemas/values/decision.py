@@ -32,15 +32,18 @@ class Action(StrEnum):
     NONE = "None"
     WAIT = "Wait"
     RECLAIM = "Reclaim"
+    """Unused data is deleted before any workload is evicted."""
     EVICT = "Evict"
 
 
 class Verdict(StrEnum):
-    """A pod's eligibility for eviction, as published in the Decision's ranking."""
+    """Whether a workload can be evicted."""
 
     VICTIM = "Victim"
+    """This pass has selected it."""
     CANDIDATE = "Candidate"
     LEAVING = "Leaving"
+    """Its eviction is in progress."""
     FAILED = "Failed"
     HELD = "Held"
     CRITICAL = "Critical"
@@ -59,7 +62,7 @@ class VerdictCode(StrEnum):
 
 
 class Rule(StrEnum):
-    """The rules that select a victim, as published in a Shortfall."""
+    """The rule that selects a victim."""
 
     CAUSE = "Cause"
     """The cause is a candidate, and is evicted."""
@@ -78,16 +81,21 @@ class Rule(StrEnum):
 
 
 class ConcernKind(StrEnum):
-    """The values of `Concern.kind`."""
+    """The kind of a lasting state."""
 
     UNRELIEVED = "Unrelieved"
+    """A threshold stays met, and evictions do not help."""
     DISK_FULL = "DiskFull"
     DISK_FILLING = "DiskFilling"
+    """A disk fills within hours."""
     CRASH_LOOP = "CrashLoop"
+    """A workload is stopped again and again, with long waits."""
     STUCK = "Stuck"
+    """A workload hangs at its own limit."""
     GROWTH = "Growth"
     NO_CANDIDATES = "NoCandidates"
     EXPOSED_STORE = "ExposedStore"
+    """`lastResort` may stop a data store."""
     UNLISTED = "Unlisted"
 
 
@@ -96,18 +104,22 @@ class Boundary(StrEnum):
 
     THRESHOLD = "Threshold"
     LIMIT = "Limit"
+    """Its own limit."""
     RESTART_ABOVE = "RestartAbove"
     FULL = "Full"
+    """The end of a disk that is already below its threshold."""
 
 
 class Outcome(StrEnum):
-    """What happens at the boundary."""
+    """What happens when the growth reaches its boundary."""
 
     STOP = "Stop"
     RESTART = "Restart"
     WEBHOOK = "Webhook"
     KILL = "Kill"
+    """The kernel kills it."""
     TRUNCATE = "Truncate"
+    """Its log is truncated."""
     END_PROCESS = "EndProcess"
     NONE = "None"
 
@@ -120,9 +132,11 @@ class Obstacle(StrEnum):
     NOT_OPTED_IN = "NotOptedIn"
     HOST_PROCESS = "HostProcess"
     NEEDED = "Needed"
+    """Another workload depends on it."""
     FAILED = "Failed"
     UNATTRIBUTED = "Unattributed"
     NO_THRESHOLD = "NoThreshold"
+    """It fills a data disk that has no threshold."""
 
 
 class Fate(StrEnum):
@@ -135,7 +149,7 @@ class Fate(StrEnum):
 
 
 class BlockerKind(StrEnum):
-    """What a restore waits for, as published in the Decision."""
+    """What a restore waits for."""
 
     OPERATOR = "Operator"
     """A command or setting, such as a hold or `restore: manual`."""
@@ -166,7 +180,7 @@ class ReliefState(StrEnum):
 
 
 class ProcessOutcome(StrEnum):
-    """The state of a `ProcessEviction`. One that has succeeded is no longer listed."""
+    """How an attempt to end one process stands. One that has succeeded is no longer listed."""
 
     PENDING = "Pending"
     REFUSED = "Refused"

@@ -17,7 +17,9 @@ class RequestType(StrEnum):
     """How long a request waits for custom responders, ordered from least to most strict."""
 
     SOFT = "Soft"
+    """It waits for every responder."""
     SOFT_WITH_DEADLINE = "SoftWithDeadline"
+    """It becomes Hard at its deadline."""
     HARD = "Hard"
 
     @property
@@ -43,10 +45,14 @@ class ResponderState(StrEnum):
     """The state of one responder in an Eviction's chain."""
 
     INACTIVE = "Inactive"
+    """Its turn has not come."""
     ACTIVE = "Active"
     INTERRUPTED = "Interrupted"
+    """It has missed a deadline, or was lost or skipped."""
     CANCELED = "Canceled"
+    """All requests were withdrawn during its turn."""
     COMPLETED = "Completed"
+    """It has reported a `completionTime`, with or without success."""
 
 
 class RequestConditionType(StrEnum):
@@ -57,32 +63,40 @@ class RequestConditionType(StrEnum):
 
 
 class ConditionStatus(StrEnum):
+    """Whether a condition holds."""
+
     TRUE = "True"
     FALSE = "False"
     UNKNOWN = "Unknown"
 
 
 class ConditionReason(StrEnum):
-    """Reasons for the Failed and TargetEvicted conditions.
+    """Why a request or Eviction has its Failed and TargetEvicted conditions.
 
-    `DRY_RUN`, `EXPIRED` and `UNCONFIRMED` are evictd extensions.
+    `DryRun`, `Expired` and `Unconfirmed` are evictd's extensions.
     """
 
     AWAITING = "AwaitingEviction"
+    """The eviction has not ended."""
     INVALID = "EvictionInvalid"
+    """The request was rejected or refused, or the node does not list its pod."""
     CANCELED = "CanceledDueToNoRequesters"
     NO_FURTHER_RESPONDER = "NoFurtherResponder"
+    """Every responder has had its turn, and the target still runs."""
     SUCCEEDED = "Succeeded"
     POD_DELETED = "PodDeleted"
+    """The instance no longer runs, although its container may still exist."""
     POD_TERMINAL = "PodTerminal"
+    """The node lists the pod in a final phase."""
     EVICTION_FAILED = "EvictionFailed"
     DRY_RUN = "DryRun"
     EXPIRED = "Expired"
+    """The request has reached its `expirationTime`."""
     UNCONFIRMED = "Unconfirmed"
 
 
 class InterruptionReason(StrEnum):
-    """Why the controller interrupted a responder; published as `interruptedReason`."""
+    """Why the controller interrupted a responder."""
 
     HARD = "Hard"
     START_DEADLINE = "StartDeadline"
@@ -91,7 +105,7 @@ class InterruptionReason(StrEnum):
 
 
 class MessageKind(StrEnum):
-    """The values of `Reason.message_kind`."""
+    """Which of the evictor's texts a reason's message is."""
 
     PRESSURE = "Pressure"
     """The kubelet's message for the victim of a threshold."""

@@ -3,6 +3,16 @@
 from enum import StrEnum
 
 
+class PodPhase(StrEnum):
+    """Where a workload is in its life, as in Kubernetes. `Succeeded` and `Failed` are final."""
+
+    PENDING = "Pending"
+    RUNNING = "Running"
+    FAILED = "Failed"
+    SUCCEEDED = "Succeeded"
+    UNKNOWN = "Unknown"
+
+
 class RestorePolicy(StrEnum):
     """Whether evictd restores a stopped workload automatically."""
 
@@ -27,14 +37,14 @@ class EvictionAction(StrEnum):
 
 
 class Kind(StrEnum):
-    """The values of `Pod.kind`. Other workloads have none."""
+    """A kind of workload that evictd never starts again. Other workloads have none."""
 
     BUILD = "Build"
     SWARM_TASK = "SwarmTask"
 
 
 class Role(StrEnum):
-    """The values of `Pod.role`."""
+    """What a container is likely to be for."""
 
     APPLICATION = "Application"
     DATA_STORE = "DataStore"
@@ -45,7 +55,7 @@ class Role(StrEnum):
 
 
 class Evidence(StrEnum):
-    """The values of `Pod.role_evidence`."""
+    """What shows a container's role, unless that is `Application`."""
 
     IMAGE = "Image"
     PROGRAM = "Program"
@@ -54,38 +64,48 @@ class Evidence(StrEnum):
 
 
 class ImplicitProtection(StrEnum):
-    """The values of `Pod.implicit_protection`. No operator has asked for it, so nothing yields."""
+    """What protects a workload although no operator has asked for that, so that nothing yields."""
 
     IMAGE = "Image"
     AUTO_REMOVE = "AutoRemove"
+    """The container was started with `--rm`."""
 
 
 class ProcessRole(StrEnum):
+    """What a process is to its server."""
+
     WORKER = "Worker"
     HELPER = "Helper"
+    """A process that a worker has started."""
     BACKEND = "Backend"
+    """The process that serves one PostgreSQL client."""
 
 
 class Limit(StrEnum):
-    """The values of `OomKill.limit`."""
+    """Whose memory was exhausted when the kernel killed a process."""
 
     WORKLOAD = "workload"
+    """The victim has reached its own limit."""
     HOST = "host"
     UNKNOWN = "unknown"
 
 
 class ItemKind(StrEnum):
-    """What an item is."""
+    """What kind of data a consumer of disk space is."""
 
     LAYER = "Layer"
+    """A container's writable layer."""
     LOGS = "Logs"
     VOLUME = "Volume"
     BIND_MOUNT = "BindMount"
     DELETED_FILES = "DeletedFiles"
+    """Deleted files that a workload holds open."""
     IMAGES = "Images"
     BUILD_CACHE = "BuildCache"
     SMALL_ITEMS = "SmallItems"
+    """The sum of the items that are not listed."""
     REST = "Rest"
+    """The used space that no other item explains."""
 
 
 class ItemState(StrEnum):
@@ -93,5 +113,7 @@ class ItemState(StrEnum):
 
     RUNNING = "Running"
     STOPPED = "Stopped"
+    """evictd has stopped it."""
     EXITED = "Exited"
     UNUSED = "Unused"
+    """A volume that no container uses."""

@@ -19,7 +19,7 @@ class OrderKind(StrEnum):
 
 
 class OrderState(StrEnum):
-    """The responder's progress on an order. All but Running are final."""
+    """The responder's progress on an order. All states but `Running` are final."""
 
     RUNNING = "Running"
     FINISHED = "Finished"
@@ -46,7 +46,7 @@ class CommandState(StrEnum):
 
 
 class WaitCode(StrEnum):
-    """The values of `RestoreWait.code`."""
+    """Why a stopped workload is not restored automatically."""
 
     OTHER_RELEASE = "OtherRelease"
     PROJECT_STOPPED = "ProjectStopped"
@@ -55,7 +55,7 @@ class WaitCode(StrEnum):
 
 
 class KeepReason(StrEnum):
-    """Why an image is not removed."""
+    """Why a reclaim does not remove an item."""
 
     IN_USE = "InUse"
     IN_PROGRESS = "InProgress"
@@ -70,3 +70,6 @@ class KeepReason(StrEnum):
     RECENTLY_ADDED = "RecentlyAdded"
     GRACE_PERIOD = "GracePeriod"
     BASE = "Base"
+    BELOW_SIZE = "BelowSize"
+    ROTATED = "Rotated"
+    NOT_INSPECTED = "NotInspected"

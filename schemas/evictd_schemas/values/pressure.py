@@ -13,8 +13,25 @@ class Resource(StrEnum):
 
 
 class ConditionType(StrEnum):
-    """The conditions of a node, in the order in which they are published."""
+    """The kind of resource that a node condition is about. They are published in this order."""
 
     MEMORY = "MemoryPressure"
     DISK = "DiskPressure"
     PID = "PIDPressure"
+
+
+class NodeConditionReason(StrEnum):
+    """Why a node condition has its status. A change to True or False has an event of this name."""
+
+    INSUFFICIENT_MEMORY = "NodeHasInsufficientMemory"
+    SUFFICIENT_MEMORY = "NodeHasSufficientMemory"
+    DISK_PRESSURE = "NodeHasDiskPressure"
+    NO_DISK_PRESSURE = "NodeHasNoDiskPressure"
+    INSUFFICIENT_PID = "NodeHasInsufficientPID"
+    SUFFICIENT_PID = "NodeHasSufficientPID"
+    NO_OBSERVATION = "NoObservation"
+    """The observation has none of the condition's signals."""
+    INVALID_READING = "InvalidReading"
+    """A signal is not between 0 and a positive capacity."""
+    OBSERVATION_STALE = "ObservationStale"
+    """No sample has arrived for several intervals."""

@@ -4,16 +4,18 @@ from enum import StrEnum
 
 
 class PresenceStatus(StrEnum):
-    """The connection status of a worker or responder. `LOST` is published by its MQTT last will."""
+    """The connection status of a worker or responder."""
 
     INIT = "init"
     READY = "ready"
     DISCONNECTED = "disconnected"
+    """It has shut down."""
     LOST = "lost"
+    """Its connection has broken, and the broker has published its last will."""
 
 
 class FaultCode(StrEnum):
-    """The values of `WorkerFault.code`."""
+    """The kind of a worker's problem, if it is one that programs need to recognize."""
 
     CONFIGURATION = "Configuration"
     """The worker does not use all of its file, as its `ConfigurationStatus` also says."""
@@ -22,7 +24,7 @@ class FaultCode(StrEnum):
 
 
 class OutageFailure(StrEnum):
-    """How a workload is down. All but `REMOVED` are as in `RestartFailure`."""
+    """How a workload is down."""
 
     CRASHING = "Crashing"
     EXITED = "Exited"
@@ -34,5 +36,8 @@ class OutageCause(StrEnum):
     """Why evictd expects a workload to run."""
 
     START = "Start"
+    """evictd started the workload."""
     OOM_KILL = "OomKill"
+    """The kernel killed it."""
     STOP = "Stop"
+    """evictd stopped it, and meant to restore it. The failure is then `Removed`."""

@@ -40,6 +40,7 @@ from evictd.system.clock import Clock
 from evictd_schemas import topics
 from evictd_schemas.events.workers import FieldProblem, MessageRejected
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ParsedTopic, Role, segment_problem
+from evictd_schemas.values.events import IgnoreCause
 
 TOPICS_MAX = 20_000
 """Number of topics whose revision is tracked. The least recently updated is dropped first."""
@@ -204,7 +205,9 @@ class MessageDecoder:
             ignored = [
                 item.notice for item in decoded.unknown_fields if is_by_hand or item.is_near_miss
             ]
-            self.notices.publish_all(delivery.topic, "UnknownField", (*ignored, *decoded.notes))
+            self.notices.publish_all(
+                delivery.topic, IgnoreCause.UNKNOWN_FIELD, (*ignored, *decoded.notes)
+            )
         return DecodedMessage(
             parsed_topic=parsed_topic,
             message=message,

@@ -12,6 +12,7 @@ from evictd.messages.events import emit
 from evictd.system.clock import Clock
 from evictd_schemas.events.workers import MessageIgnored
 from evictd_schemas.topics import ROOT, Role, segment_problem
+from evictd_schemas.values.events import IgnoreCause
 
 WINDOW_SECONDS = 60.0
 NOTICES_PER_WINDOW_MAX = 20
@@ -47,12 +48,14 @@ class Notices:
         prefix = "/".join(topic.split("/")[:3]) + "/"  # `evictd/v1/NODE/`
         return sum(other.startswith(prefix) for other, _ in self._expiry) >= NOTICES_PER_WINDOW_MAX
 
-    def publish_all(self, topic: str, cause: str, explanations: Iterable[str]) -> None:
+    def publish_all(self, topic: str, cause: IgnoreCause, explanations: Iterable[str]) -> None:
         """Publish one event for the ignored parts of a message, if it has any."""
         if text := "; ".join(islice(explanations, EXPLANATIONS_MAX)):
             self.publish(topic, cause, text, variant=text)
 
-    def publish(self, topic: str, cause: str, explanation: str, *, variant: str = "") -> None:
+    def publish(
+        self, topic: str, cause: IgnoreCause, explanation: str, *, variant: str = ""
+    ) -> None:
         """Publish a rate-limited `MessageIgnored` event explaining why a message had no effect.
 
         The event goes to the node named in `topic`, where the sender is likely to be subscribed.

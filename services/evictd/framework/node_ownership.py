@@ -16,6 +16,7 @@ from evictd.framework.ignored_message_events import Notices
 from evictd.messages.demo_detection import NodeKind, node_kind
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.topics import ALL, WORKER, Role
+from evictd_schemas.values.events import IgnoreCause
 
 NODES_MAX = 100
 """Number of nodes one worker can serve. Messages for further nodes are dropped, with a notice."""
@@ -57,7 +58,7 @@ class ServedNodes:
 
         self.refused += 1
         if self._notices is not None:
-            self._notices.publish(topic, "UnservedNode", LIMIT_REACHED)
+            self._notices.publish(topic, IgnoreCause.UNSERVED_NODE, LIMIT_REACHED)
         return False
 
 

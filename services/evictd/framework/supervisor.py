@@ -47,6 +47,7 @@ from evictd.system.logs import write_in_background
 from evictd.system.tuning.gc_tuning import raise_gc_threshold
 from evictd_schemas import GatewayStatus, OperatorCommand, topics
 from evictd_schemas.topics import ALL, ParsedTopic, Role
+from evictd_schemas.values.events import IgnoreCause
 from evictd_schemas.worker_status import WorkerFault
 
 WORKER_SHUTDOWN_SECONDS = 2.0
@@ -515,7 +516,7 @@ class _Supervisor:
         for worker in self._workers.values():
             notices = worker.decoder.notices if isinstance(worker, ValidatingWorker) else None
             if notices is not None and parsed_topic is not None:
-                notices.publish(topic, "OutputTopic", explain_output_topic(parsed_topic))
+                notices.publish(topic, IgnoreCause.OUTPUT_TOPIC, explain_output_topic(parsed_topic))
                 return
 
     def _save_epoch(self) -> None:

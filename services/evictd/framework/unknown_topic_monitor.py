@@ -39,13 +39,19 @@ from evictd_schemas import Event, topics
 from evictd_schemas.events import read_data
 from evictd_schemas.events.workers import MessageIgnored
 from evictd_schemas.topics import ALL, ROOT, ParsedTopic, Role
+from evictd_schemas.values.events import IgnoreCause
 
 SHARED_FILTER = f"$share/evictd-notices/{ROOT}/#"
 RETRY_SECONDS = 5.0
 STATUSES_MAX = 20_000
 
 _WORKERS = (ALL, Role.EVALUATOR, Role.COLLECTOR)
-_CAUSES = ("UnknownTopic", "OutputTopic", "UnservedNode", "NotRetained")
+_CAUSES = (
+    IgnoreCause.UNKNOWN_TOPIC,
+    IgnoreCause.OUTPUT_TOPIC,
+    IgnoreCause.UNSERVED_NODE,
+    IgnoreCause.NOT_RETAINED,
+)
 _NOT_RETAINED = (
     "a restart of evictd can undo this message, because it is not retained;"
     " publish it again with the retain flag (mosquitto_pub -r)"
@@ -80,7 +86,9 @@ class TopicMonitor:
         parsed_topic = topics.parse(topic)
         if parsed_topic is None:
             if payload and not _is_probe_topic(topic) and bridge_topics.parse(topic) is None:
-                self._notices.publish(topic, "UnknownTopic", explain_unknown_topic(topic[:400]))
+                self._notices.publish(
+                    topic, IgnoreCause.UNKNOWN_TOPIC, explain_unknown_topic(topic[:400])
+                )
         elif parsed_topic.kind is topics.WORKER:
             self._track_worker(parsed_topic.node, parsed_topic.names["worker"], payload)
         elif topics.matches(_NOTICES, topic):  # Do not repeat another evaluator's warning.
@@ -89,7 +97,9 @@ class TopicMonitor:
                 if isinstance(data, MessageIgnored) and data.cause in _CAUSES:
                     self._notices.reserve(data.topic, data.cause)
         elif is_hand_written_output(parsed_topic, payload):
-            self._notices.publish(topic, "OutputTopic", explain_output_topic(parsed_topic))
+            self._notices.publish(
+                topic, IgnoreCause.OUTPUT_TOPIC, explain_output_topic(parsed_topic)
+            )
         elif (
             payload and parsed_topic.kind in INPUT_TOPICS and not self._is_served(parsed_topic.node)
         ):
@@ -97,7 +107,7 @@ class TopicMonitor:
                 f"no evictd on this broker serves node {parsed_topic.node!r}; publish to"
                 f" {' or '.join(self._serves)}, or add the node to `serve` in the configuration"
             )
-            self._notices.publish(topic, "UnservedNode", explanation)
+            self._notices.publish(topic, IgnoreCause.UNSERVED_NODE, explanation)
         else:
             self._inspect_effect(topic, parsed_topic, payload, is_retained=is_retained)
 
@@ -107,9 +117,9 @@ class TopicMonitor:
         """Warn of a correctly addressed message that lacks the retain flag, or is a bad reload."""
         is_clearing = is_retained and not payload
         if not is_retained and needs_retain_flag(parsed_topic, payload):
-            self._notices.publish(topic, "NotRetained", _NOT_RETAINED)
+            self._notices.publish(topic, IgnoreCause.NOT_RETAINED, _NOT_RETAINED)
         elif parsed_topic.kind is topics.RELOAD and not (is_clearing or decode_request(payload)):
-            self._notices.publish(topic, "InvalidValue", _INVALID_RELOAD)
+            self._notices.publish(topic, IgnoreCause.INVALID_VALUE, _INVALID_RELOAD)
 
     def _track_worker(self, node: str, worker: str, payload: bytes) -> None:
         self._patterns.pop((node, worker), None)

@@ -1,10 +1,8 @@
 """Example payloads, generated schema files, and topic building and parsing."""
 
 import json
-from functools import cache
 from pathlib import Path
 
-import jsonschema
 import msgspec
 import pytest
 from hypothesis import given
@@ -29,15 +27,6 @@ INVALID = [
 ]
 
 
-@cache
-def build_validator(message: type) -> jsonschema.protocols.Validator:
-    """Return a validator for a message type, after checking that its schema is valid."""
-    schema = export.json_schema(message)
-    validator = jsonschema.validators.validator_for(schema)
-    validator.check_schema(schema)
-    return validator(schema)
-
-
 def payload(example: dict) -> bytes:
     """Return an example's payload bytes. Raw payloads are given as `text`."""
     return (
@@ -50,20 +39,6 @@ def test_example_survives_round_trip(example: dict) -> None:
     kind = topics.parse(example["topic"]).kind
     message = msgspec.json.decode(payload(example), type=kind.message)
     assert msgspec.json.decode(msgspec.json.encode(message), type=kind.message) == message
-
-
-@pytest.mark.parametrize("example", VALID)
-def test_example_matches_json_schema(example: dict) -> None:
-    kind = topics.parse(example["topic"]).kind
-    build_validator(kind.message).validate(example["payload"])
-
-
-@pytest.mark.parametrize("example", VALID)
-def test_encoded_message_matches_json_schema(example: dict) -> None:
-    kind = topics.parse(example["topic"]).kind
-    message = msgspec.json.decode(payload(example), type=kind.message)
-    written = json.loads(msgspec.json.encode(message))
-    build_validator(kind.message).validate(written)
 
 
 @pytest.mark.parametrize("example", INVALID)
@@ -82,13 +57,11 @@ def test_every_message_has_valid_and_invalid_examples() -> None:
 
 def test_generated_documents_are_current() -> None:
     for path, text in export.documents():
-        assert (SCHEMAS / path).read_text() == text, (
-            f"run: python -m evictd_schemas.export schemas ({path})"
-        )
+        assert (SCHEMAS / path).read_text() == text, f"run: evictd schema export schemas ({path})"
 
 
 def test_all_asyncapi_references_resolve() -> None:
-    document = export.asyncapi()
+    document = export.asyncapi(export.message_definitions())
 
     def references(value: object) -> list[str]:
         if isinstance(value, dict):

@@ -2,12 +2,10 @@
 
 import re
 from collections.abc import Iterable
-from datetime import datetime
 from typing import Any
 from uuid import UUID
 
 import msgspec
-from msgspec import Struct
 
 from evictd.core.signals.quantities import AMOUNT_MAX, QuantityError, parse_quantity, round_away
 from evictd.core.structs import replace
@@ -21,110 +19,24 @@ from evictd.core.workloads.pods import (
     storage_limit,
     sum_with_init,
 )
-from evictd_schemas import Container, DeclaredResponder, Pod, PodResources, Resources, Volume
+from evictd_schemas import Container, Pod, PodResources, Resources, Volume
+from evictd_schemas.pod_manifest import (
+    ContainerSpec,
+    ExtraResources,
+    KubernetesModel,
+    PodCondition,
+    PodObject,
+    PodSpec,
+    PodStatus,
+    Quantities,
+)
 
 STATIC_POD_UID = re.compile("[0-9a-f]{32}")
-
-type _Quantities = dict[str, str | int | float]
-
-
-class KubernetesModel(Struct, frozen=True, rename="camel"):
-    """A part of a Kubernetes object."""
-
-
-class _Owner(KubernetesModel, frozen=True):
-    kind: str = ""
-    controller: bool = False
-    name: str = ""
-
-
-class PodMetadata(KubernetesModel, frozen=True):
-    name: str
-    uid: str
-    namespace: str = "default"
-    labels: dict[str, str] = {}
-    annotations: dict[str, str] = {}
-    owner_references: tuple[_Owner, ...] = ()
-    deletion_timestamp: datetime | None = None
-    deletion_grace_period_seconds: int = 0
-
-
-class ResourceRequirements(KubernetesModel, frozen=True):
-    requests: _Quantities = {}
-    limits: _Quantities = {}
-
-
-class ContainerSpec(KubernetesModel, frozen=True):
-    name: str = ""
-    resources: ResourceRequirements = ResourceRequirements()
-    restart_policy: str | None = None
 
 
 class _EmptyDir(KubernetesModel, frozen=True):
     medium: str = ""
     size_limit: str | int | None = None
-
-
-class _SchedulingGroup(KubernetesModel, frozen=True):
-    pod_group_name: str = ""
-
-
-class PodSpec(KubernetesModel, frozen=True):
-    node_name: str = ""
-    priority: int | None = None
-    termination_grace_period_seconds: int | None = None
-    containers: tuple[ContainerSpec, ...] = ()
-    init_containers: tuple[ContainerSpec, ...] = ()
-    resources: ResourceRequirements | None = None
-    overhead: _Quantities = {}
-    volumes: tuple[dict[str, Any], ...] = ()
-    eviction_responders: tuple[DeclaredResponder, ...] = ()
-    scheduling_group: _SchedulingGroup | None = None
-
-
-class _Condition(KubernetesModel, frozen=True):
-    type: str = ""
-    status: str = ""
-
-
-class _Termination(KubernetesModel, frozen=True):
-    exit_code: int = 0
-
-
-class _ContainerState(KubernetesModel, frozen=True):
-    terminated: _Termination | None = None
-
-
-class _ContainerStatus(KubernetesModel, frozen=True):
-    name: str = ""
-    allocated_resources: _Quantities | None = None
-    resources: ResourceRequirements | None = None
-    state: _ContainerState = _ContainerState()
-
-
-class _ExtraResources(ResourceRequirements, frozen=True):
-    """Resources that device claims add to a container, or to the whole pod if none is named."""
-
-    container_name: str = ""
-
-
-class PodStatus(KubernetesModel, frozen=True):
-    phase: str = "Pending"
-    start_time: datetime | None = None
-    qos_class: str | None = None
-    conditions: tuple[_Condition, ...] = ()
-    container_statuses: tuple[_ContainerStatus, ...] = ()
-    init_container_statuses: tuple[_ContainerStatus, ...] = ()
-    allocated_resources: _Quantities = {}
-    extra_node_allocatable_resources: tuple[_ExtraResources, ...] = ()
-
-
-class PodObject(KubernetesModel, frozen=True):
-    """A pod as the API server and the kubelet serve it."""
-
-    metadata: PodMetadata
-    spec: PodSpec
-    status: PodStatus = PodStatus()
 
 
 class PodList(KubernetesModel, frozen=True):
@@ -152,7 +64,7 @@ def convert_pod(source: PodObject) -> Pod:
         runtime_id=metadata.annotations.get(MIRROR_ANNOTATION, metadata.uid),
         priority=spec.priority,
         phase=status.phase,
-        ready=_Condition("Ready", "True") in status.conditions,
+        ready=PodCondition("Ready", "True") in status.conditions,
         start_time=status.start_time,
         deletion_time=metadata.deletion_timestamp,
         termination_grace_period_seconds=spec.termination_grace_period_seconds,
@@ -182,13 +94,13 @@ def convert_pod(source: PodObject) -> Pod:
     return _add_extra_resources(pod, extras) if extras else pod
 
 
-def _add_extra_resources(pod: Pod, extras: Iterable[_ExtraResources]) -> Pod:
+def _add_extra_resources(pod: Pod, extras: Iterable[ExtraResources]) -> Pod:
     """Raise the requests and storage limits by what the pod's device claims add.
 
     Containers can share a claim, so the pod's totals are precomputed instead of being their sum.
     """
     by_container = {item.container_name: item for item in extras}
-    whole = by_container.get("", _ExtraResources())
+    whole = by_container.get("", ExtraResources())
     added_requests = _parse_amounts(whole.requests)
     added_limits = _parse_amounts(whole.limits)
 
@@ -201,7 +113,7 @@ def _add_extra_resources(pod: Pod, extras: Iterable[_ExtraResources]) -> Pod:
 
     def extend(container: Container) -> Container:
         # The kubelet compares a container's usage with its request plus the extra limit.
-        extra = by_container.get(container.name, _ExtraResources())
+        extra = by_container.get(container.name, ExtraResources())
         own_requests = dict(container.requests)
         own_limits = dict(container.limits)
         for name, amount in _parse_amounts(extra.limits).items():
@@ -224,7 +136,7 @@ def _convert_pod_resources(spec: PodSpec, status: PodStatus) -> PodResources | N
     if spec.resources is None:
         return None
     requests = _parse_amounts(spec.resources.requests)
-    if _Condition("PodResizePending", "True") in status.conditions:
+    if PodCondition("PodResizePending", "True") in status.conditions:
         overhead = _parse_amounts(spec.overhead)  # the status includes it
         for name, amount in _parse_amounts(status.allocated_resources).items():
             if name in requests:
@@ -232,7 +144,7 @@ def _convert_pod_resources(spec: PodSpec, status: PodStatus) -> PodResources | N
     return PodResources(requests=requests, limits=_parse_amounts(spec.resources.limits))
 
 
-def _find_allocated_requests(container: ContainerSpec, status: PodStatus) -> _Quantities:
+def _find_allocated_requests(container: ContainerSpec, status: PodStatus) -> Quantities:
     """Return the requests by which the kubelet ranks. A pending resize is only in the spec."""
     for item in (*status.container_statuses, *status.init_container_statuses):
         if item.name == container.name and item.allocated_resources is not None:
@@ -262,7 +174,7 @@ def _convert_volume(volume: dict[str, Any]) -> Volume:
     )
 
 
-def _parse_amounts(quantities: _Quantities) -> Resources:
+def _parse_amounts(quantities: Quantities) -> Resources:
     return {name: _parse_amount(name, quantity) for name, quantity in quantities.items()}
 
 

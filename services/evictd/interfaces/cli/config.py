@@ -42,8 +42,8 @@ from evictd.interfaces.views.text.formatting import (
 from evictd.messages.demo_detection import NodeKind, node_kind
 from evictd.system import files, storage
 from evictd_schemas.configuration import Configuration
-from evictd_schemas.export import documents, json_schema
 from evictd_schemas.topics import segment_problem
+lazy from evictd_schemas.export import documents, json_schema
 
 THRESHOLD_COLUMNS = ("THRESHOLD", "KIND", "VALUE", "CAPACITY", "AVAILABLE", "STATE")
 EXPRESSION_WIDTH = 100

@@ -23,7 +23,6 @@ from msgspec import inspect
 from evictd.core.signals import quantities
 from evictd.core.signals.quantities import fractional_bytes_problem
 from evictd.core.type_info import type_info
-from evictd.core.workloads.kubernetes_pods import KubernetesModel, PodObject
 from evictd.messages.validation import pod_manifests
 from evictd.messages.validation.authorship import is_hand_published
 from evictd.messages.validation.fields import EVICTION_UID_LOCATION, too_many
@@ -44,6 +43,8 @@ from evictd_schemas import (
     Report,
 )
 from evictd_schemas.common import Timestamp
+from evictd_schemas.hand_written import NOT_AN_AMOUNT
+from evictd_schemas.pod_manifest import KubernetesModel, PodObject
 from evictd_schemas.values.worker_status import PresenceStatus
 
 PODS_MAX = 10_000
@@ -65,7 +66,6 @@ _SCALARS: dict[type, tuple[Any, object]] = {
     inspect.AnyType: (Any, None),
 }
 """The Python type of each scalar, and the placeholder that replaces an invalid value."""
-_NOT_AN_AMOUNT = re.compile(r"(Seconds|\.priority|\.sequence)$")
 _NUMBER_SHAPES = bytes.maketrans(b"123456789,[-", b"000000000:::")
 """Turns each digit into `0`, and each character that can precede a number's digits into `:`."""
 _LONG_NUMBER = b":" + b"0" * len(str(quantities.AMOUNT_MAX))
@@ -269,7 +269,7 @@ class _Walker:
             raise _OutOfRangeError(f"the absolute value must not exceed {quantities.AMOUNT_MAX}")
 
     def _allows_quantity(self, path: str) -> bool:
-        return self._message_type is Observation and not _NOT_AN_AMOUNT.search(path)
+        return self._message_type is Observation and not NOT_AN_AMOUNT.search(path)
 
     def _visit_struct(self, expected: inspect.StructType, value: dict[str, Any], path: str) -> Any:
         if expected.cls is Observation:  # as in `is_hand_published`

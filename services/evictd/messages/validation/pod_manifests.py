@@ -9,8 +9,9 @@ from typing import Any
 import msgspec
 
 from evictd.core import structs
-from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
+from evictd.core.workloads.kubernetes_pods import convert_pod
 from evictd.core.workloads.pods import PRIORITY_SYSTEM_CRITICAL
+from evictd_schemas.pod_manifest import PodObject
 
 SECTIONS = ("metadata", "spec", "status")
 IDENTITY_FIELDS = ("namespace", "name", "uid")

@@ -9,7 +9,6 @@ from itertools import islice
 
 from msgspec import Struct, inspect
 
-from evictd.core.workloads.kubernetes_pods import ContainerSpec, PodSpec, PodStatus
 from evictd.messages.validation.misspelled_fields import KEY_LENGTH_MAX
 from evictd.messages.validation.misspelled_safety_fields import check_near_miss, normalize_key
 from evictd.messages.validation.problem import Problem
@@ -23,6 +22,7 @@ from evictd_schemas import (
 )
 from evictd_schemas.common import PodTarget, Target
 from evictd_schemas.observation import MemoryStatistics, PodStatistics
+from evictd_schemas.pod_manifest import ContainerSpec, PodSpec, PodStatus
 from evictd_schemas.values.eviction import Intent
 
 LISTED_FIELDS_MAX = 15

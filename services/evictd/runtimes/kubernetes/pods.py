@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from evictd.core import structs
-from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
+from evictd.core.workloads.kubernetes_pods import convert_pod
 from evictd.core.workloads.label_values import NEAR_PREFIX
 from evictd.core.workloads.names import qualified_name
 from evictd.messages.validation.declared_responders import DECLARED_RESPONDERS_MAX
@@ -13,6 +13,7 @@ from evictd.runtimes.interface import KILLED_EXIT_CODE
 from evictd.runtimes.label_problems import find_misspelt_protection, limit_problems
 from evictd.runtimes.settings import SettingsFor, apply_settings, parse_responders
 from evictd_schemas import Pod
+from evictd_schemas.pod_manifest import PodObject
 from evictd_schemas.values.observation import RestorePolicy
 
 PROTECT_ANNOTATION = "evictd.io/protect"

@@ -16,7 +16,6 @@ from evictd.core.effects import (
 )
 from evictd.core.errors import PeerError
 from evictd.core.workload_rules.restart_level import is_stop_forbidden
-from evictd.core.workloads.kubernetes_pods import PodObject
 from evictd.core.workloads.pods import KUBERNETES_RUNTIME, is_active, is_never_evicted
 from evictd.runtimes.interface import Change, ChangeKind, Listing, Workload
 from evictd.runtimes.kubernetes.client import ApiError, KubeletClient, Status, api_path, connect
@@ -24,6 +23,7 @@ from evictd.runtimes.kubernetes.informer import Informer
 from evictd.runtimes.kubernetes.pods import ConfiguredPod, configure_pod, was_killed
 from evictd.runtimes.settings import SettingsFor, no_settings
 from evictd_schemas import Pod, PodReference
+from evictd_schemas.pod_manifest import PodObject
 from evictd_schemas.sources import KubernetesSource
 from evictd_schemas.values.eviction import RetryCause
 

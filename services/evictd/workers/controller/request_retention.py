@@ -37,6 +37,7 @@ from evictd.framework.ignored_message_events import Notices
 from evictd.rules.eviction_requests.conditions import has_eviction_intent
 from evictd.workers.controller.withdrawals import Retention, Withdrawals
 from evictd_schemas import EvictionRequest, Metadata
+from evictd_schemas.values.events import IgnoreCause
 
 TOPICS_MAX = 1_000
 """Number of topics whose latest messages are compared. The least recently used is dropped."""
@@ -147,7 +148,7 @@ class RequestRetention:
             "the broker had returned to an older version of this request, which is ignored;"
             " to change the request, publish it again"
         )
-        self._notify_dropped(topic, "OutdatedRequest", explanation)
+        self._notify_dropped(topic, IgnoreCause.OUTDATED_REQUEST, explanation)
 
     def observe(self, topic: str, payload: bytes, *, is_retained: bool) -> None:
         """Record a message on a request topic, in the order in which the broker received it."""
@@ -203,7 +204,7 @@ class RequestRetention:
                 explanation = (
                     f"the message applies, but the central broker does not keep it; {_USE_FLAG}"
                 )
-                self._notices.publish(topic, "NotRetained", explanation)
+                self._notices.publish(topic, IgnoreCause.NOT_RETAINED, explanation)
 
     def _confirm_own_copy(self, topic: str) -> None:
         """Record that the broker retains a withdrawal, unless a central broker may lack it."""
@@ -240,9 +241,9 @@ class RequestRetention:
             "the broker still had this request, but it was withdrawn and stays so;"
             " to renew it, publish it again"
         )
-        self._notify_dropped(topic, "WithdrawnRequest", explanation)
+        self._notify_dropped(topic, IgnoreCause.WITHDRAWN_REQUEST, explanation)
 
-    def _notify_dropped(self, topic: str, cause: str, explanation: str) -> None:
+    def _notify_dropped(self, topic: str, cause: IgnoreCause, explanation: str) -> None:
         """Publish a notice even if it repeats one, since the request gets no other answer."""
         occasion = str(self._context.clock.now().boot_seconds)
         self._notices.publish(topic, cause, explanation, variant=occasion)
@@ -295,7 +296,7 @@ class RequestRetention:
         explanation = (
             f"the message applies, but the broker did not let the controller retain it; {_USE_FLAG}"
         )
-        self._notices.publish(topic, "NotRetained", explanation)
+        self._notices.publish(topic, IgnoreCause.NOT_RETAINED, explanation)
 
     def _may_be_central_copy(self, topic: str) -> bool:
         """Return whether a bridge may be repeating the central broker's outdated request."""

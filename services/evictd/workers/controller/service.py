@@ -78,6 +78,7 @@ from evictd.workers.controller.target_queue import (
 )
 from evictd_schemas import AcceptedHolds, Eviction, OperatorCommand, RequestStatus, topics
 from evictd_schemas.topics import ParsedTopic, Role
+from evictd_schemas.values.events import IgnoreCause
 from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 BACKLOG_BYTES_MAX = 16 << 20
@@ -374,7 +375,9 @@ class Controller:
             return
 
         if request is not None and has_eviction_intent(request):
-            self.notices.publish_all(topic, "InvalidValue", describe_unused_terms(request.spec))
+            self.notices.publish_all(
+                topic, IgnoreCause.INVALID_VALUE, describe_unused_terms(request.spec)
+            )
             if self._lacks_pod_list(parsed.node) and topic not in self._pod_list_timers:
                 self._pod_list_timers[topic] = asyncio.get_running_loop().call_later(
                     POD_LIST_WAIT_SECONDS, self._explain_wait, parsed.node, topic
@@ -382,7 +385,9 @@ class Controller:
         elif topic not in self._retention.withdrawals:
             active = self._router.list_active_requests(parsed, request)
             if active:
-                self.notices.publish(topic, "UnknownRequest", explain_missed_withdrawal(active))
+                self.notices.publish(
+                    topic, IgnoreCause.UNKNOWN_REQUEST, explain_missed_withdrawal(active)
+                )
 
     def _lacks_pod_list(self, node: str) -> bool:
         observation = self._router.observations.latest(node)
@@ -392,18 +397,24 @@ class Controller:
         del self._pod_list_timers[topic]
         request = self._router.index.request(topic)
         if request is not None and has_eviction_intent(request) and self._lacks_pod_list(node):
-            self.notices.publish(topic, "MissingObservation", explain_missing_pod_list(node))
+            self.notices.publish(
+                topic, IgnoreCause.MISSING_OBSERVATION, explain_missing_pod_list(node)
+            )
 
     def _explain_report(self, topic: str, decoded: DecodedMessage, state: TargetState) -> None:
         """Explain why an accepted, hand-written report does less than it seems to."""
         responder = decoded.parsed_topic.participant
         report = decoded.message
-        self.notices.publish_all(topic, "InvalidValue", describe_unused_results(responder, report))
+        self.notices.publish_all(
+            topic, IgnoreCause.INVALID_VALUE, describe_unused_results(responder, report)
+        )
 
         is_repeated = state.run.reports.get(responder) == without_revision(report)
         if is_repeated and not decoded.has_ignored_fields:  # Those have their own notice.
             explanation = explain_repeated_report(report)
-            self.notices.publish(topic, "RepeatedReport", explanation, variant=report.eviction_uid)
+            self.notices.publish(
+                topic, IgnoreCause.REPEATED_REPORT, explanation, variant=report.eviction_uid
+            )
 
     def _queue_report(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
         decoded = self.decoder.open(delivery)
@@ -441,7 +452,7 @@ class Controller:
                 if eviction is not None and decoded.message.eviction_uid != eviction.metadata.uid:
                     uid = eviction.metadata.uid
                     reason = f"evictionUid must be the Eviction's metadata.uid, {uid}"
-                    self.notices.publish(topic, "OtherEviction", reason)
+                    self.notices.publish(topic, IgnoreCause.OTHER_EVICTION, reason)
             case ReportDisposition.REJECTED:
                 problem = Problem(
                     field="topic", reason=self._router.explain_rejected_report(parsed)

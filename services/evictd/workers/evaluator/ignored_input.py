@@ -14,7 +14,6 @@ from evictd.core.workload_rules.restart_level import RestartLevelError, parse_re
 from evictd.core.workloads.names import format_pod_names, qualified_name
 from evictd.core.workloads.pods import (
     CPU,
-    FINAL_PHASES,
     MEMORY,
     STORAGE,
     effective_request,
@@ -33,7 +32,8 @@ from evictd_schemas import (
     PodStatistics,
     Resources,
 )
-from evictd_schemas.values.observation import EvictionAction, RestorePolicy
+from evictd_schemas.values.events import IgnoreCause
+from evictd_schemas.values.observation import EvictionAction, PodPhase, RestorePolicy
 from evictd_schemas.values.pressure import Resource
 
 EXPLANATIONS_MAX = 10
@@ -43,7 +43,7 @@ PODS_MAX = 100
 CHOICES: Mapping[str, Sequence[str]] = {
     "action": tuple(EvictionAction),
     "restore": tuple(RestorePolicy),
-    "phase": ("Pending", "Running", *sorted(FINAL_PHASES), "Unknown"),
+    "phase": tuple(PodPhase),
 }
 STANDARD_RESOURCES = (MEMORY, STORAGE, CPU)
 USAGE_FIELDS = {
@@ -57,21 +57,21 @@ USAGE_FIELDS = {
 
 def explain_ignored_input(
     rules: Rules, observation: Observation, previous: Observation | None = None
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[tuple[IgnoreCause, str]]:
     """Yield each cause for a `MessageIgnored` event with its explanation.
 
     Only the signal names are checked in a collector's observation, which repeats every few seconds.
     `previous` is the node's view before this observation, whose layout still applies.
     """
-    causes = {"UnknownSignal": describe_unknown_signals(observation)}
+    causes = {IgnoreCause.UNKNOWN_SIGNAL: describe_unknown_signals(observation)}
     if rules.simulated or is_hand_published(observation):
-        causes["NoThreshold"] = _describe_unused_signals(rules, observation)
-        causes["InvalidValue"] = _describe_invalid_values(rules, observation)
+        causes[IgnoreCause.NO_THRESHOLD] = _describe_unused_signals(rules, observation)
+        causes[IgnoreCause.INVALID_VALUE] = _describe_invalid_values(rules, observation)
     if is_hand_published(observation):
-        causes["MissingRequest"] = _describe_missing_requests(observation)
-        causes["MissingUsage"] = _describe_missing_usage(rules, observation)
+        causes[IgnoreCause.MISSING_REQUEST] = _describe_missing_requests(observation)
+        causes[IgnoreCause.MISSING_USAGE] = _describe_missing_usage(rules, observation)
         if observation.layout is None and (previous is None or previous.layout is None):
-            causes["MissingLayout"] = _describe_missing_layout(observation)
+            causes[IgnoreCause.MISSING_LAYOUT] = _describe_missing_layout(observation)
 
     for cause, explanations in causes.items():
         if text := "; ".join(islice(explanations, EXPLANATIONS_MAX)):

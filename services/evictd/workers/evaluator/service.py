@@ -36,6 +36,7 @@ from evictd.workers.evaluator.step import evaluate, forget_node, is_node_expired
 from evictd_schemas import Observation, Pressure, topics
 from evictd_schemas.events.evictions import Evicted
 from evictd_schemas.topics import ParsedTopic, Role
+from evictd_schemas.values.events import IgnoreCause
 
 
 class Evaluator:
@@ -123,7 +124,7 @@ class Evaluator:
             explanation = (
                 "the observation was published while the evaluator was offline; publish it again"
             )
-            self.notices.publish(topic, "RetainedShorthand", explanation)
+            self.notices.publish(topic, IgnoreCause.RETAINED_SHORTHAND, explanation)
             return
 
         observation = self._demo.accept(decoded.message)

@@ -24,7 +24,6 @@ from evictd.client import Cache, Change
 from evictd.core.compiled_config import ControllerRules
 from evictd.core.protocol.constants import KUBERNETES_REQUEST_PREFIX
 from evictd.core.time import truncate_to_second
-from evictd.core.workloads.kubernetes_pods import PodObject
 from evictd.rules.eviction_requests.conditions import (
     CANCELED,
     GONE,
@@ -43,6 +42,7 @@ from evictd.workers.kubernetes_adapter.health import AdapterHealth, supervise
 from evictd.workers.kubernetes_adapter.pod_events import build_events
 from evictd.workers.kubernetes_adapter.resources import API_VERSION, Resource
 from evictd_schemas import Eviction, EvictionRequest, Metadata, RequestStatus, topics
+from evictd_schemas.pod_manifest import PodObject
 from evictd_schemas.values.eviction import ConditionReason, Intent
 
 REQUESTS = "evictionrequests"

@@ -23,9 +23,8 @@ def format_cells(definition):
         "report": definition.report_role,
         "Home Assistant": definition.in_home_assistant,
     }
-    keys = (f"`{key}`" for key in definition.__struct_encode_fields__ if key != "message")
     shown = ", ".join(place for place, is_shown in places.items() if is_shown)
-    cells = (definition.title, definition.severity.name.lower(), shown, ", ".join(keys))
+    cells = (definition.title, definition.severity.name.lower(), shown)
     return " ".join(f"{cell} |".lstrip() for cell in cells)
 
 

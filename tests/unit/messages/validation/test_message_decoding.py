@@ -57,6 +57,12 @@ def test_protocol_reference_lists_every_topic() -> None:
     assert [kind.path for kind in topics.TOPICS if f"`{kind.path}`" not in text] == []
 
 
+def test_protocol_reference_has_a_section_for_every_message() -> None:
+    text = (ROOT / "docs/reference/mqtt-protocol.md").read_text()
+    names = [kind.message.__name__ for kind in topics.TOPICS if kind is not topics.EVENT]
+    assert [name for name in names if f"\n### {name}\n" not in text] == []
+
+
 @pytest.mark.parametrize(
     ("resource", "text", "amount"),
     [

@@ -9,10 +9,11 @@ import pytest
 from tests.unit.messages.validation.documents import read
 
 from evictd.core import structs
-from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
+from evictd.core.workloads.kubernetes_pods import convert_pod
 from evictd.core.workloads.pods import effective_request, is_critical
 from evictd.messages.validation.decoding import Decoded, decode
 from evictd_schemas import DeclaredResponder, Observation, Pod
+from evictd_schemas.pod_manifest import PodObject
 
 DUMP = Path(__file__).parents[3] / "fixtures/kubelet_dumps/pods.json"
 SPEC = {

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
+from evictd.core.workloads.kubernetes_pods import convert_pod
 from evictd.core.workloads.pods import (
     STORAGE,
     container_request,
@@ -13,6 +13,7 @@ from evictd.core.workloads.pods import (
 )
 from evictd.rules.eviction_manager.storage_limits import CONTAINER_LIMIT, find_violations
 from evictd_schemas import Layout, Pod
+from evictd_schemas.pod_manifest import PodObject
 
 GI = 1 << 30
 

@@ -5,11 +5,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from evictd.core.workloads.kubernetes_pods import PodObject, convert_pod
+from evictd.core.workloads.kubernetes_pods import convert_pod
 from evictd.core.workloads.pods import effective_request, is_critical, local_volumes
 from evictd.runtimes.kubernetes.pods import ConfiguredPod, configure_pod
 from evictd.runtimes.settings import WorkloadSettings
 from evictd_schemas import DeclaredResponder
+from evictd_schemas.pod_manifest import PodObject
 
 
 def configure(

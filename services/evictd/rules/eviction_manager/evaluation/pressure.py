@@ -51,10 +51,8 @@ from evictd_schemas.events.pressure import (
 )
 from evictd_schemas.events.workers import ObservationStale
 from evictd_schemas.values.eviction import ConditionStatus
-from evictd_schemas.values.pressure import ConditionType
+from evictd_schemas.values.pressure import ConditionType, NodeConditionReason
 
-NO_OBSERVATION = "NoObservation"
-INVALID_READING = "InvalidReading"
 CONDITION_EVENTS: dict[ConditionType, tuple[type[ConditionEvent], type[ConditionEvent]]] = {
     ConditionType.MEMORY: (NodeHasInsufficientMemory, NodeHasSufficientMemory),
     ConditionType.DISK: (NodeHasDiskPressure, NodeHasNoDiskPressure),
@@ -239,9 +237,9 @@ def _describe_condition(
     for status in statuses:
         if status.signal in evaluation.evidence.impossible and condition_of(status.signal) is kind:
             message = f"{status.signal} is ignored: it must be between 0 and a positive capacity"
-            return ConditionStatus.UNKNOWN, INVALID_READING, message
+            return ConditionStatus.UNKNOWN, NodeConditionReason.INVALID_READING, message
     if not any(condition_of(signal) is kind for signal in evaluation.readings):
-        return ConditionStatus.UNKNOWN, NO_OBSERVATION, ""
+        return ConditionStatus.UNKNOWN, NodeConditionReason.NO_OBSERVATION, ""
 
     return ConditionStatus.FALSE, sufficient.reason, ""
 

@@ -18,6 +18,7 @@ from evictd.runtimes.docker.models.engine import parse_timestamp
 from evictd.runtimes.docker.models.images import CacheRecord
 from evictd.runtimes.docker.reclaim.step import ReclaimItem, ReclaimStep, SlowSummary, list_pruned
 from evictd_schemas import Kept
+from evictd_schemas.values.orders import KeepReason
 
 SETTING = "reclaim.buildCache.unusedFor"
 AGES_SECONDS = (604_800.0, 86_400.0, 3_600.0, 600.0, 60.0)
@@ -84,7 +85,7 @@ class BuildCacheStep(ReclaimStep):
             return ()
         return (
             Kept(
-                reason="RecentlyUsed",
+                reason=KeepReason.RECENTLY_USED,
                 count=len(sizes),
                 listed_bytes=sum(sizes),
                 message=f"recently used build cache (lower {SETTING})",

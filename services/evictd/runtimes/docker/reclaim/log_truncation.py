@@ -25,6 +25,7 @@ from evictd.runtimes.engine_mount import SINGLE_CONTAINER_VARIABLE
 from evictd.runtimes.settings import LongLogs
 from evictd.system.concurrency import RunBlocking
 from evictd_schemas import Kept, Pod
+from evictd_schemas.values.orders import KeepReason
 
 MOUNTED_DATA_ROOT = "/engine"
 """Where evictd's container has the engine's `containers` directory, wherever the host has it."""
@@ -43,11 +44,11 @@ FILE_FLAGS = os.O_WRONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 NOT_A_LOG = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EISDIR, errno.ENXIO})
 """Errors from opening a path that is missing, a symbolic link or not a regular file."""
 EXPLANATIONS = {
-    "Disabled": ("rotate, or in an emergency set {}", f"{LOGS_SECTION}.enabled"),
-    "BelowSize": ("rotate, or in an emergency lower {}", f"{LOGS_SECTION}.above"),
-    "KeepPattern": ("listed in {}", f"{LOGS_SECTION}.keep"),
-    "Rotated": ("rotated by the engine; lower {}", MAX_SIZE_OPTION),
-    "NotInspected": ("the engine did not report {}", MAX_SIZE_OPTION),
+    KeepReason.DISABLED: ("rotate, or in an emergency set {}", f"{LOGS_SECTION}.enabled"),
+    KeepReason.BELOW_SIZE: ("rotate, or in an emergency lower {}", f"{LOGS_SECTION}.above"),
+    KeepReason.KEEP_PATTERN: ("listed in {}", f"{LOGS_SECTION}.keep"),
+    KeepReason.ROTATED: ("rotated by the engine; lower {}", MAX_SIZE_OPTION),
+    KeepReason.NOT_INSPECTED: ("the engine did not report {}", MAX_SIZE_OPTION),
 }
 """For each reason to keep a log, its description and the setting concerned."""
 
@@ -95,12 +96,12 @@ class TruncateLogsStep(ReclaimStep):
 
     async def _find_reason_to_keep(self, log: ReclaimItem, pod: Pod) -> str | None:
         if self._settings.kept.covers(pod):
-            return "KeepPattern"
+            return KeepReason.KEEP_PATTERN
         if log.key not in self._unrotated:
             if reason := await _check_rotation(self._engine, log.key):
                 return reason
             self._unrotated.add(log.key)
-        return None if log.listed_bytes > self._settings.above_bytes else "BelowSize"
+        return None if log.listed_bytes > self._settings.above_bytes else KeepReason.BELOW_SIZE
 
 
 async def list_untruncated(
@@ -110,7 +111,7 @@ async def list_untruncated(
     root = str(host_root / (await engine.information()).docker_root_dir.lstrip("/"))
     pods = await identify_log_owners(engine, stopped)
     logs = await run_blocking(partial(_measure_logs, root, pods, NOTABLE_BYTES))
-    reasons = {log: await _check_rotation(engine, log.key) or "Disabled" for log in logs}
+    reasons = {log: await _check_rotation(engine, log.key) or KeepReason.DISABLED for log in logs}
     return tuple(_summarize(reasons))
 
 
@@ -118,8 +119,8 @@ async def _check_rotation(engine: Engine, container_id: str) -> str | None:
     """Return the reason to keep a log, unless it is known to have no `max-size`."""
     with suppress(PeerError):
         if (container := await engine.inspect(container_id)) is not None:
-            return "Rotated" if container.host_config.has_log_rotation else None
-    return "NotInspected"
+            return KeepReason.ROTATED if container.host_config.has_log_rotation else None
+    return KeepReason.NOT_INSPECTED
 
 
 def find_writable_root(data_root: str, container_ids: Collection[str], view: str = "") -> str:

@@ -1,56 +1,29 @@
-"""Generate a JSON Schema for each message and an AsyncAPI 3.0 document for all topics.
+"""Build the AsyncAPI 3.0 document, which has every topic with its message and MQTT bindings."""
 
-    python -m evictd_schemas.export schemas
-
-The output is for clients in other languages. It is checked in, and a test verifies that it matches
-the Structs and the topic table.
-"""
-
-import re
-import sys
 from collections.abc import Iterator
-from pathlib import Path
+from copy import deepcopy
 from typing import Any
 
-import msgspec
-
+from evictd_schemas.export.definitions import REFERENCE_PREFIX, Schema, walk
+from evictd_schemas.export.inputs import HAND_WRITTEN_OBSERVATION
+from evictd_schemas.observation import Observation
 from evictd_schemas.topics import PAYLOAD_BYTES_MAX, ROOT, TOPICS, Role, Topic
 
 VERSION = "1.0.0"
 """The protocol version. Its major number is the `v1` in topic names."""
 ASYNCAPI = "3.0.0"
 MQTT_BINDING = "0.2.0"
-DIALECT = "https://json-schema.org/draft/2020-12/schema"
-REQUIRED = {
-    "EvictionRequest": ("spec",),
-    "EvictionRequestSpec": ("target", "requester", "intent"),
-    "Target": ("pod",),
-    "PodTarget": ("name", "uid"),
-}
-"""Required fields that have a Struct default only so that validation can report all
-errors at once.
-"""
-_FIELD = re.compile(r"`[a-z]+(?:_[a-z]+)+`")
-"""Matches a snake_case field name quoted in a docstring."""
+SCHEMA_PREFIX = "#/components/schemas/"
 
 
-def documents() -> Iterator[tuple[str, str]]:
-    """Yield the path (relative to `schemas/`) and text of each generated file."""
-    for topic in TOPICS:
-        yield f"json/{topic.message.__name__}.schema.json", _json(json_schema(topic.message))
-    yield "asyncapi.yaml", msgspec.yaml.encode(asyncapi()).decode()
-
-
-def json_schema(message: type) -> dict[str, Any]:
-    """Return the self-contained JSON Schema (2020-12) of one message type."""
-    (root,), components = _schemas((message,), "#/$defs/{name}")
-    return {"$schema": DIALECT, "title": message.__name__, **root, "$defs": components}
-
-
-def asyncapi() -> dict[str, Any]:
-    """Return an AsyncAPI 3.0 document for all topics, with MQTT bindings."""
+def asyncapi(definitions: dict[str, Schema]) -> dict[str, Any]:
+    """Return the document, given the definitions of all messages."""
     messages = tuple(dict.fromkeys(topic.message for topic in TOPICS))
-    _, schemas = _schemas(messages, "#/components/schemas/{name}")
+    schemas = deepcopy(definitions)
+    for part in walk(schemas):
+        if "$ref" in part:
+            part["$ref"] = part["$ref"].replace(REFERENCE_PREFIX, SCHEMA_PREFIX)
+
     return {
         "asyncapi": ASYNCAPI,
         "info": {
@@ -74,26 +47,6 @@ def asyncapi() -> dict[str, Any]:
             "schemas": schemas,
         },
     }
-
-
-def _schemas(
-    messages: tuple[type, ...], template: str
-) -> tuple[tuple[dict[str, Any], ...], dict[str, Any]]:
-    roots, components = msgspec.json.schema_components(messages, ref_template=template)
-    for name in REQUIRED.keys() & components.keys():
-        schema = components[name]
-        schema["required"] = [*schema.get("required", ()), *REQUIRED[name]]
-        for field in REQUIRED[name]:
-            del schema["properties"][field]["default"]
-    for schema in components.values():
-        if (text := schema.get("description")) is not None:
-            schema["description"] = _FIELD.sub(_to_camel_case, text)
-    return roots, components
-
-
-def _to_camel_case(field: re.Match[str]) -> str:
-    first, *rest = field[0].split("_")
-    return first + "".join(map(str.capitalize, rest))
 
 
 def _channel_name(topic: Topic[Any]) -> str:
@@ -155,27 +108,13 @@ def _receive_binding() -> dict[str, Any]:
 
 
 def _message(message: type) -> dict[str, Any]:
+    payload: Schema = {"$ref": SCHEMA_PREFIX + message.__name__}
+    if message is Observation:
+        # The forms overlap, and a payload may match only one of a channel's messages.
+        payload = {"anyOf": [payload, {"$ref": SCHEMA_PREFIX + HAND_WRITTEN_OBSERVATION}]}
     return {
         "name": message.__name__,
         "contentType": "application/json",
-        "payload": {"$ref": f"#/components/schemas/{message.__name__}"},
+        "payload": payload,
         "description": f"One UTF-8 JSON object of at most {PAYLOAD_BYTES_MAX} bytes.",
     }
-
-
-def _json(document: dict[str, Any]) -> str:
-    return (
-        msgspec.json.format(msgspec.json.encode(document, order="sorted"), indent=2).decode() + "\n"
-    )
-
-
-def main(folder: str) -> None:
-    """Write all generated files under the given directory."""
-    for path, text in documents():
-        target = Path(folder) / path
-        target.parent.mkdir(parents=True, exist_ok=True)
-        target.write_text(text)
-
-
-if __name__ == "__main__":
-    main(sys.argv[1])
