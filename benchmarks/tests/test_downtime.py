@@ -67,7 +67,7 @@ def test_table_gives_ranges_and_marks_lasting_harm():
     assert format_table(results).splitlines() == [
         "| Incident | evictd | earlyoom | No daemon |",
         "|---|---|---|---|",
-        "| Node.js leaks | 1 to 3+ (0 to 2 misdirected) |  | 0 † |",
+        "| Node.js leaks | 2+ (0 to 2 misdirected) |  | 0 † |",
     ]
 
 

@@ -23,7 +23,6 @@ def edit_configuration(starter: str, webhook: str, *, has_image_cleanup: bool) -
     cleanup = read_cleanup_example() if has_image_cleanup else {}
     settings |= {
         "mode": "act",
-        "lastResort": "evict",  # the sandbox has its own PID namespace
         "reclaim": {"truncateLogs": {"enabled": True}, **cleanup},
         "notifications": {"urls": [webhook]},
     }

@@ -15,8 +15,6 @@ from lab.docker_engine import DockerEngine
 
 EVICTD_SETTINGS = {
     "mode": "act",
-    "lastResort": "evict",  # the sandbox has its own PID namespace
-    "reclaim": {"truncateLogs": {"enabled": True}},
     "sources": {"memory": {"cgroup": "/"}},  # gives the stall information that a real host has
 }
 

@@ -1,6 +1,7 @@
-"""Format single runs, and their ranges as the table of docs/benchmarks/downtime.md."""
+"""Format single runs, and their medians as the table of docs/benchmarks/downtime.md."""
 
 from collections.abc import Mapping, Sequence
+from statistics import median
 
 from benchmarks.outcomes.docker.downtime.policies import POLICIES
 from benchmarks.outcomes.docker.downtime.scenarios import SCENARIOS
@@ -9,8 +10,8 @@ from benchmarks.outcomes.docker.downtime.services import DATA_STORES
 from benchmarks.outcomes.docker.tables import format_range, format_rows
 
 LEGEND = (
-    "Failed requests. `+`: still failing at the end. †: Redis lost keys, or a data store's "
-    "container was lost. ‡: the job was killed."
+    "Median of the failed requests. `+`: still failing at the end. †: Redis lost keys, or a data "
+    "store's container was lost. ‡: the job was killed."
 )
 
 
@@ -39,7 +40,7 @@ def format_table(results: Mapping[tuple[str, str], Sequence[Result]]) -> str:
 
 
 def _format_cell(runs: Sequence[Result]) -> str:
-    cell = format_range(sum(run.failed.values()) for run in runs)
+    cell = f"{median(sum(run.failed.values()) for run in runs):g}"
     if not all(run.has_recovered for run in runs):
         cell += "+"
     if any(run.misdirected for run in runs):
