@@ -1595,8 +1595,8 @@ components:
           - type: 'null'
           default: null
         pod:
-          description: 'The one that grows. It is `host/unattributed` if no workload
-            explains the growth of a disk. '
+          description: The one that grows. It is `host/unattributed` if no workload
+            explains the growth of a disk.
           anyOf:
           - $ref: '#/components/schemas/PodReference'
           - type: 'null'
@@ -2071,8 +2071,8 @@ components:
       type: object
       properties:
         id:
-          description: 'An event that is repeated after a crash keeps its ID, so consumers
-            should deduplicate by it. '
+          description: An event that is repeated after a crash keeps its ID, so consumers
+            should deduplicate by it.
           type: string
         source:
           description: The publisher, as `evictd/v1/{node}/{worker}`.
@@ -2747,7 +2747,8 @@ components:
           allOf:
           - $ref: '#/components/schemas/Intent'
         type:
-          description: An update may only make it stricter. `Hard` is limited to `hardRequesters`.
+          description: The default is `Soft`, and an update may only be stricter.
+            `Hard` needs `hardRequesters`.
           default: Soft
           allOf:
           - $ref: '#/components/schemas/RequestType'
@@ -3357,8 +3358,8 @@ components:
       type: object
       properties:
         pod:
-          description: 'The one that grows. It is `host/unattributed` if no workload
-            explains the growth of a disk. '
+          description: The one that grows. It is `host/unattributed` if no workload
+            explains the growth of a disk.
           allOf:
           - $ref: '#/components/schemas/PodReference'
         signal:
@@ -4776,8 +4777,8 @@ components:
           - type: 'null'
           default: null
         layout:
-          description: Which file systems are separate. The default is the node's
-            last layout, or else one file system.
+          description: 'Which file systems are separate, such as `{"dedicatedImageFs":
+            true}`. The default is the node''s last layout, or else one file system.'
           anyOf:
           - $ref: '#/components/schemas/Layout'
           - type: 'null'
@@ -4792,8 +4793,8 @@ components:
           - type: 'null'
           default: null
         podsComplete:
-          description: 'A workload that `pods` does not list is gone. If false, the
-            list only updates the known ones. '
+          description: A workload that `pods` does not list is gone. If false, the
+            list only updates the known ones.
           type: boolean
           default: true
         processes:
@@ -5381,10 +5382,14 @@ components:
       description: 'Whether and how an evicted workload runs again.
 
 
+        - `auto`: evictd starts it as soon as it can.
+
+        - `backOff`: evictd starts it after a wait, which the event''s `backOff` explains.
+
         - `manual`: The workload stays stopped until an operator acts.
 
-        - `external`: Its next instance is up to an orchestrator or to whatever stopped
-        it.'
+        - `external`: Its next instance is up to an orchestrator, or to whatever ended
+        it before evictd could.'
       type: string
       enum:
       - auto
@@ -5856,7 +5861,8 @@ components:
           default: []
         restartsAsCause:
           description: 'True for `protect: unless-cause`. Such a workload is also
-            `protected`.'
+            `protected`, and is restarted only if its `action` is `restart` and `stoppedUpstreams`
+            is empty.'
           type: boolean
           default: false
         stoppedUpstreams:
@@ -6618,8 +6624,8 @@ components:
       type: object
       properties:
         signal:
-          description: 'The signal under pressure, such as `memory.available`. Null
-            for a request without pressure. '
+          description: The signal under pressure, such as `memory.available`. Null
+            for a request without pressure.
           anyOf:
           - type: string
           - type: 'null'
@@ -7731,8 +7737,8 @@ components:
           type: number
           default: 0
         previousWaitSeconds:
-          description: 'The leader''s last wait. Null if this is its first eviction
-            since it last ran for ten minutes. '
+          description: The leader's last wait. Null if this is its first eviction
+            since it last ran for ten minutes.
           anyOf:
           - type: number
           - type: 'null'
@@ -8865,8 +8871,8 @@ components:
           type: boolean
           default: false
         metWithMinimumReclaim:
-          description: 'The signal is below the level plus the minimum reclaim, even
-            if it never met the threshold. '
+          description: The signal is below the level plus the minimum reclaim, even
+            if it never met the threshold.
           type: boolean
           default: false
         due:
@@ -10076,8 +10082,8 @@ components:
           - type: 'null'
           default: null
         layout:
-          description: Which file systems are separate. The default is the node's
-            last layout, or else one file system.
+          description: 'Which file systems are separate, such as `{"dedicatedImageFs":
+            true}`. The default is the node''s last layout, or else one file system.'
           anyOf:
           - $ref: '#/components/schemas/HandWrittenLayout'
           - type: 'null'
@@ -10092,8 +10098,8 @@ components:
           - type: 'null'
           default: null
         podsComplete:
-          description: 'A workload that `pods` does not list is gone. If false, the
-            list only updates the known ones. '
+          description: A workload that `pods` does not list is gone. If false, the
+            list only updates the known ones.
           type: boolean
           default: true
         processes:
@@ -10609,7 +10615,8 @@ components:
           default: []
         restartsAsCause:
           description: 'True for `protect: unless-cause`. Such a workload is also
-            `protected`.'
+            `protected`, and is restarted only if its `action` is `restart` and `stoppedUpstreams`
+            is empty.'
           type: boolean
           default: false
         stoppedUpstreams:

@@ -53,7 +53,7 @@ class EvictionRequestSpec(Struct, frozen=True, kw_only=True, rename="camel", omi
     intent: Annotated[str, OneOf("Intent")] = ""
     """To withdraw, repeat the whole request on the same topic with `Withdrawn`."""
     type: Annotated[str, OneOf("RequestType")] = "Soft"
-    """An update may only make it stricter. `Hard` is limited to `hardRequesters`."""
+    """The default is `Soft`, and an update may only be stricter. `Hard` needs `hardRequesters`."""
     deadline_seconds: float | None = None
     """When a `SoftWithDeadline` request, which requires it, becomes `Hard`."""
     grace_period_seconds: int | None = None

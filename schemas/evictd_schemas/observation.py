@@ -343,7 +343,9 @@ class Pod(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True)
     similar_names: tuple[str, ...] = ()
     """For a Kamal release, the other services whose names begin like those of its versions."""
     restarts_as_cause: bool = False
-    """True for `protect: unless-cause`. Such a workload is also `protected`."""
+    """True for `protect: unless-cause`. Such a workload is also `protected`, and is restarted only
+    if its `action` is `restart` and `stopped_upstreams` is empty.
+    """
     stopped_upstreams: tuple[str, ...] = ()
     """For a proxy with `restarts_as_cause` that resolves names when it starts, some of the stopped
     services without which that start may fail.
@@ -466,8 +468,8 @@ class Observation(Struct, frozen=True, kw_only=True, rename="camel", omit_defaul
     the observation is stale.
     """
     layout: Layout | None = None
-    """Which file systems are separate. The default is the node's last layout, or else one file
-    system.
+    """Which file systems are separate, such as `{"dedicatedImageFs": true}`. The default is the
+    node's last layout, or else one file system.
     """
     pods: tuple[Pod, ...] | None = None
     """All workloads, each with `namespace` and `name`. Omit the list to update only the signals."""

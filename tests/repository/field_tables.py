@@ -1,7 +1,7 @@
 """Write the manual's tables of fields from the schemas: python -m tests.repository.field_tables
 
 A table follows a comment such as `<!-- fields: Order uid kind -->`, which names a type and the
-fields to show, or `<!-- values: IgnoreCause -->`, which names an enum.
+fields to show.
 """
 
 import re
@@ -12,7 +12,7 @@ from evictd_schemas.export.definitions import REFERENCE_PREFIX, walk
 from lab.paths import ROOT
 
 PAGES = [ROOT / f"docs/reference/{name}.md" for name in ("mqtt-protocol", "events")]
-TABLE = re.compile(r"^(<!-- (fields|values): (.*) -->)\n\n?(?:\|.*\n)*", re.MULTILINE)
+TABLE = re.compile(r"^(<!-- fields: (.*) -->)\n\n?(?:\|.*\n)*", re.MULTILINE)
 LISTED_VALUES_MAX = 5
 """A field with more values than this leaves them to the schema."""
 
@@ -22,16 +22,9 @@ def update_tables(text: str) -> str:
     definitions = message_definitions()
 
     def format_table(match: re.Match[str]) -> str:
-        name, *keys = match[3].split()
-        if match[2] == "values":
-            header = "Value"
-            rows = re.findall(r"^- `(\w+)`: (.*)", definitions[name]["description"], re.MULTILINE)
-        else:
-            header = f"Field of {name}"
-            rows = [(key, _describe_field(definitions, name, key)) for key in keys]
-
-        lines = "".join(f"| `{key}` | {meaning} |\n" for key, meaning in rows)
-        return f"{match[1]}\n\n| {header} | Meaning |\n|---|---|\n{lines}"
+        name, *keys = match[2].split()
+        rows = "".join(f"| `{key}` | {_describe_field(definitions, name, key)} |\n" for key in keys)
+        return f"{match[1]}\n\n| Field of {name} | Meaning |\n|---|---|\n{rows}"
 
     return TABLE.sub(format_table, text)
 

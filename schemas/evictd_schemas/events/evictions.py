@@ -23,11 +23,13 @@ class Outlook(StrEnum):
     """Whether and how an evicted workload runs again."""
 
     AUTOMATIC = "auto"
+    """evictd starts it as soon as it can."""
     BACK_OFF = "backOff"
+    """evictd starts it after a wait, which the event's `back_off` explains."""
     MANUAL = "manual"
     """The workload stays stopped until an operator acts."""
     EXTERNAL = "external"
-    """Its next instance is up to an orchestrator or to whatever stopped it."""
+    """Its next instance is up to an orchestrator, or to whatever ended it before evictd could."""
 
 
 class EvictionRequested(SignalEvent, frozen=True, kw_only=True):

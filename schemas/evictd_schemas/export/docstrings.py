@@ -67,7 +67,7 @@ def _collect(body: list[ast.stmt], text_by_type: dict[str, str]) -> dict[str, st
 
 def _format(docstring: str) -> str:
     """Join the lines of each paragraph, and replace Python's words with those of JSON."""
-    text = re.sub(r"(?<!\n)\n(?![\n-]) *", " ", inspect.cleandoc(docstring))
+    text = re.sub(r"(?<!\n)\n(?![\n-]) *", " ", inspect.cleandoc(docstring).strip())
     text = re.sub(r"(^|\. )None\b", r"\1Null", text)
     text = re.sub(r"(?<!`)\bNone\b", "null", text)
     return _SNAKE_CASE_NAME.sub(_to_camel_case, text)
