@@ -5054,9 +5054,9 @@ components:
             it covers every workload.
           anyOf:
           - type: string
+            pattern: ^[^/\s]+/[^/\s]+$
           - type: 'null'
           default: null
-          pattern: ^[^/\s]+/[^/\s]+$
         until:
           description: When a hold ends. Without it, the hold lasts until it is cleared.
           anyOf:

@@ -59,7 +59,10 @@ def _constrain_values(definitions: dict[str, Schema]) -> None:
     definitions["DeclaredResponder"]["properties"]["name"]["pattern"] = TWO_PART_NAME
 
     command = definitions["OperatorCommand"]
-    command["properties"]["target"]["pattern"] = TWO_PART_NAME
+    command["properties"]["target"]["anyOf"] = [
+        {"type": "string", "pattern": TWO_PART_NAME},
+        dict(NULL),
+    ]
     command |= _require_if("verb", CommandVerb.FORGET, target="string")
 
 
