@@ -3514,6 +3514,9 @@ components:
         - `MissingObservation`: A request waits, because its node has not listed any
         pods yet.
 
+        - `MissingResponder`: An Eviction waits for its stop, because its node has
+        no connected `responder` worker.
+
         - `MissingLayout`: The file systems have different capacities, but count as
         one because `layout` is not set.
 
@@ -3549,6 +3552,7 @@ components:
       - MissingRequest
       - MissingUsage
       - MissingObservation
+      - MissingResponder
       - MissingLayout
       - RetainedShorthand
       - UnknownRequest
@@ -9359,6 +9363,13 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/WorkerFault'
+          default: []
+        without:
+          description: The workers that a process named `all` leaves out, so that
+            others can take their place.
+          type: array
+          items:
+            type: string
           default: []
       required:
       - worker

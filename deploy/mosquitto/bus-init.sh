@@ -108,6 +108,8 @@ done
 groups | while read -r user group; do
   password=$(login "$LOGINS/$user" 0440 "$group")
   printf '%s:%s\n' "$user" "$password" >>"$passwords"
+  # `evictd client-config --login` reads this copy, for a program that replaces the worker.
+  printf '%s' "$password" | replace_file "$AUTH/$user.password" 0400 0:0 || true
 done
 mosquitto_passwd -U "$passwords"
 write_file "$AUTH/passwd" 0400 "$BROKER" <"$passwords"

@@ -88,3 +88,5 @@ class WorkerStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     """The proxies that may use former addresses. Only the responder lists them."""
     faults: tuple[WorkerFault, ...] = ()
     """The problems that `message` joins into one line."""
+    without: tuple[str, ...] = ()
+    """The workers that a process named `all` leaves out, so that others can take their place."""

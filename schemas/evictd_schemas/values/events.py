@@ -34,6 +34,8 @@ class IgnoreCause(StrEnum):
     """
     MISSING_OBSERVATION = "MissingObservation"
     """A request waits, because its node has not listed any pods yet."""
+    MISSING_RESPONDER = "MissingResponder"
+    """An Eviction waits for its stop, because its node has no connected `responder` worker."""
     MISSING_LAYOUT = "MissingLayout"
     """The file systems have different capacities, but count as one because `layout` is not set."""
     RETAINED_SHORTHAND = "RetainedShorthand"

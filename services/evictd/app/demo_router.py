@@ -6,6 +6,8 @@ three times expects three results. The evaluator's process therefore delivers th
 the previous one has had its effect. The other workers see only the numbered copy that the evaluator
 republishes. The samples of the `DemoCollector` take the same path, ahead of any waiting message.
 
+A custom evictor publishes no Decision. Its result is a request, or a Pressure that calls for none.
+
 Observations that carry a `sequence`, and all messages of real hosts, pass through unchanged.
 """
 
@@ -22,12 +24,15 @@ import structlog
 
 from evictd.app.demo_collector import DemoCollector, try_decode
 from evictd.bus import Delivery, RetainedSnapshot, Router
+from evictd.bus.presence import read_status
 from evictd.core.compiled_config import Rules
+from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.workers import is_custom
 from evictd.framework.node_ownership import NODES_MAX
 from evictd.system.concurrency import DECODE_ERRORS
-from evictd_schemas import Decision, Observation, Timestamp, topics
+from evictd_schemas import Decision, Observation, Pressure, Timestamp, topics
 from evictd_schemas.events.workers import MessageRejected
-from evictd_schemas.topics import ParsedTopic
+from evictd_schemas.topics import ParsedTopic, Role
 
 RESULT_TIMEOUT_SECONDS = 5.0
 """Longest wait for the effect of one observation, for example while the evictor is down."""
@@ -117,6 +122,8 @@ class DemoRouter(Router):
         if parsed_topic is None or self._demo_rules(parsed_topic.node) is None:
             return
         queue = None if delivery.is_retained else self._queues.get(parsed_topic.node)
+        if queue is not None and parsed_topic.kind is topics.PRESSURE:
+            self._track_pressure(queue, parsed_topic.node, delivery)
         if parsed_topic.kind in (
             topics.OBSERVATION,
             topics.PRESSURE,
@@ -138,6 +145,7 @@ class DemoRouter(Router):
         if parsed_topic.kind is topics.REQUEST:
             if delivery.payload:
                 queue.requests[delivery.topic] = True
+                queue.decided |= self._has_custom_evictor(parsed_topic.node)
         elif parsed_topic.kind is topics.REQUEST_STATUS:
             queue.requests[delivery.topic.removesuffix("/status")] = bool(delivery.payload)
         elif parsed_topic.kind is topics.DECISION and (
@@ -146,9 +154,23 @@ class DemoRouter(Router):
             queue.record_decision(parsed_topic.node, decision)
         else:  # a rejection, or the deletion of the node's Decision
             queue.decided = True
+        self._advance_if_done(queue, parsed_topic.node)
+
+    def _track_pressure(self, queue: _Queue, node: str, delivery: Delivery) -> None:
+        """Expect nothing from a custom evictor unless a threshold calls for an eviction."""
+        pressure = try_decode(delivery.payload, Pressure)
+        if pressure is not None and self._has_custom_evictor(node):
+            queue.decided |= not any(item.due and item.fresh for item in pressure.thresholds)
+            self._advance_if_done(queue, node)
+
+    def _advance_if_done(self, queue: _Queue, node: str) -> None:
         if queue.decided and not any(queue.requests.values()):
             queue.timer.cancel()
-            queue.timer = asyncio.get_running_loop().call_soon(self._advance, parsed_topic.node)
+            queue.timer = asyncio.get_running_loop().call_soon(self._advance, node)
+
+    def _has_custom_evictor(self, node: str) -> bool:
+        status = read_status(self.retained.get(topics.WORKER.at(node, worker=Role.EVICTOR), b""))
+        return status is not None and is_custom(status) and status.status in ONLINE_STATUSES
 
     def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Ignore the notification that the broker has sent all its retained messages."""

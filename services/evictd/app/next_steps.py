@@ -34,13 +34,16 @@ class NextSteps:
     """A bus listener that logs the steps once, when they can be followed.
 
     That needs both the first Decision and the connection to the broker. The workers of one process
-    can decide without the broker, but the user's MQTT clients need it.
+    can decide without the broker, but the user's MQTT clients need it. A process that leaves out a
+    worker may never see a Decision, and turns off `awaits_decision`.
     """
 
-    def __init__(self, node: str, steps: Sequence[tuple[str, str]]) -> None:
+    def __init__(
+        self, node: str, steps: Sequence[tuple[str, str]], *, awaits_decision: bool = True
+    ) -> None:
         self.filters: Sequence[str] = (topics.DECISION.at(node),)
         self._steps = steps
-        self._is_evaluated = False
+        self._is_evaluated = not awaits_decision
         self._is_connected = False
 
     def deliver(self, delivery: Delivery) -> None:

@@ -8,7 +8,7 @@ from evictd.client import Cache
 from evictd.config.compile import offline_rules_of, rules_of
 from evictd.core.compiled_config import Rules
 from evictd.core.errors import InputError
-from evictd.messages.demo_detection import NodeKind, node_kind
+from evictd.messages.demo_detection import NodeKind, classify_by_workers, node_kind
 from evictd_schemas import Observation, topics
 from evictd_schemas.configuration import Configuration
 
@@ -18,8 +18,8 @@ def rules_on_bus(cache: Cache, configuration: Configuration, node: str) -> Rules
 
     The worker statuses retained on the broker show whether it is a real host or a demo node.
     """
-    machines = (entry.message.machine for entry in cache.objects(topics.WORKER, node))
-    return rules_of(configuration, node, node_kind(node, machines))
+    statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
+    return rules_of(configuration, node, classify_by_workers(node, statuses))
 
 
 def rules_for_observation(

@@ -198,11 +198,14 @@ class MqttLink:
 
         That takes longer the more nodes there are, so the timeout applies to the broker's silence.
         Raises `PeerError` if the broker cannot be used, or sends nothing for `silence_seconds`.
+        An error of `run` ends the block, and is raised.
         """
         task = asyncio.create_task(self.run())
         try:
-            await self._wait_until_connected(silence_seconds)
-            yield
+            with anyio.CancelScope() as block:
+                task.add_done_callback(lambda _task: block.cancel())
+                await self._wait_until_connected(silence_seconds)
+                yield
         finally:
             self.stop()
             await asyncio.wait([task])

@@ -20,6 +20,7 @@ import msgspec
 from evictd.bus.revision_counter import EPOCH_MAX, Epoch
 from evictd.core.errors import EvictdError, InputError
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.workers import is_custom
 from evictd.system.concurrency import DECODE_ERRORS
 from evictd_schemas import ConfigurationStatus, GatewayStatus, OperatorCommand, WorkerStatus, topics
 from evictd_schemas.outages import Outage, StaleProxy
@@ -64,6 +65,8 @@ class ProcessIdentity:
     machine: str = ""
     version: str = ""
     serves: tuple[str, ...] = ()
+    without: tuple[Role, ...] = ()
+    """The roles that a process named `all` leaves to others."""
 
     @cached_property
     def topic(self) -> str:
@@ -178,7 +181,8 @@ class Presence:
         if is_own_topic and hash(payload) in self._echoes:
             return StatusVerdict.ECHO
         status = self.identity.read(payload)
-        if status is not None and status.epoch > self.epoch.epoch:
+        is_newer = status is not None and status.epoch > self.epoch.epoch
+        if status is not None and is_newer and (is_own_topic or self._is_rival(status)):
             return StatusVerdict.REPLACED
         return StatusVerdict.OVERWRITE if is_own_topic else StatusVerdict.OTHER
 
@@ -186,6 +190,12 @@ class Presence:
         """Return whether this process wrote a status, also as an earlier connection's will."""
         status = self.identity.read(payload)
         return status is not None and status.epoch == self.epoch.epoch
+
+    def _is_rival(self, status: WorkerStatus) -> bool:
+        """Return whether a peer is another evictd process with one of this process's roles."""
+        if self.identity.worker == ALL:
+            return not is_custom(status)
+        return self.identity.worker not in status.without
 
     def _is_other_host(self, machine: str) -> bool:
         return bool(machine and self.identity.machine) and machine != self.identity.machine
@@ -202,6 +212,7 @@ class Presence:
                 machine=self.identity.machine,
                 start_time=self.identity.start_time,
                 serves=self.identity.serves,
+                without=self.identity.without,
                 message=self.message,
                 faults=self.faults,
                 message_time=self.message_time,

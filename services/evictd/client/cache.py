@@ -10,6 +10,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from fnmatch import fnmatchcase
 from typing import Any
 
@@ -18,13 +19,17 @@ import msgspec
 from evictd.bus import Bus, Delivery, RetainedSnapshot, Router
 from evictd.bus.address import Address, parse_address
 from evictd.bus.mqtt import MqttLink
+from evictd.bus.presence import Presence, ProcessIdentity
 from evictd.bus.retained_loss_detection import Revision, read_revision
+from evictd.bus.revision_counter import Epoch, first_epoch
+from evictd.core.errors import InputError
 from evictd.core.network import bridge_topics
+from evictd.core.protocol.workers import is_custom, select_online
 from evictd.messages.observations import merge_observation
 from evictd.messages.validation.decoding import Decoded, decode
 from evictd.messages.validation.topic_advice import explain_output_topic
 from evictd_schemas import Eviction, Observation, Registration, WorkerStatus, topics
-from evictd_schemas.topics import ParsedTopic, Topic
+from evictd_schemas.topics import WORKERS, ParsedTopic, Role, Topic
 from evictd_schemas.values.worker_status import PresenceStatus
 
 ALL_NODES = "+"
@@ -124,14 +129,27 @@ class Cache:
             entry
             for cached in nodes
             for entry in cached.values()
-            if entry.parsed_topic.kind is kind
+            if entry.parsed_topic.kind is kind and not self._is_left_over(entry)
         ]
         return sorted(entries, key=lambda entry: entry.topic)
 
     def get[M](self, kind: Topic[M], node: str, **names: str) -> M | None:
         """Return a cached message, or None if its topic has no valid message."""
         entry: CacheEntry[M] | None = self._nodes.get(node, {}).get(kind.at(node, **names))
-        return None if entry is None else entry.message
+        return None if entry is None or self._is_left_over(entry) else entry.message
+
+    def find_custom_worker(self, node: str, role: str) -> WorkerStatus | None:
+        """Return the status of the connected program that replaces a node's built-in worker."""
+        statuses = (self.get(topics.WORKER, node, worker=name) for name in (role, topics.ALL))
+        online = select_online(filter(None, statuses), role)
+        return online[0] if online and all(map(is_custom, online)) else None
+
+    def _is_left_over(self, entry: CacheEntry[Any]) -> bool:
+        """Return whether a message is the last Decision of an evictor that has been replaced."""
+        if entry.parsed_topic.kind is not topics.DECISION:
+            return False
+        evictor = self.find_custom_worker(entry.parsed_topic.node, Role.EVICTOR)
+        return evictor is not None and entry.message.epoch not in (0, evictor.epoch)
 
     async def follow_all_workers(self) -> None:
         """Let `list_serving_workers` see the workers of nodes other than the selected one."""
@@ -316,20 +334,38 @@ def _is_other_object(message: object) -> bool:
     )
 
 
+def _build_presence(node: str, worker: str) -> Presence:
+    """Describe a custom worker. Raises `InputError` for an unknown worker or an invalid node."""
+    if worker not in WORKERS:
+        raise InputError(f"unknown worker {worker!r}; use one of {', '.join(WORKERS)}")
+    if problem := topics.segment_problem(node):
+        raise InputError(f"a worker needs the name of one node, not {node!r}: {problem}")
+
+    identity = ProcessIdentity(node=node, worker=worker, roles=(), start_time=datetime.now(UTC))
+    return Presence(identity, Epoch(first_epoch(time.time_ns() // 1_000_000)))
+
+
 @asynccontextmanager
 async def connect(
-    broker: str | Address, node: str = ALL_NODES, *, seconds: float = CONNECT_SECONDS
+    broker: str | Address,
+    node: str = ALL_NODES,
+    *,
+    worker: str | None = None,
+    seconds: float = CONNECT_SECONDS,
 ) -> AsyncIterator[Cache]:
     """Connect to the broker and yield a filled cache of one node, or of all nodes (`+`).
 
     Reconnects automatically, and flushes published messages when the block exits.
+
+    With `worker`, such as `evictor`, the client takes that worker's place on the node: it publishes
+    the worker's status and last will. It raises `Replaced` if a newer process does the same.
 
     Raises `InputError` for an invalid address. Raises `PeerError` if the broker is unreachable,
     rejects the login, or sends nothing for `seconds` before its retained messages are complete.
     """
     address = parse_address(broker) if isinstance(broker, str) else broker
     router = Router()
-    link = MqttLink(router, address)
+    link = MqttLink(router, address, None if worker is None else _build_presence(node, worker))
     cache = Cache(router, node)
     cache.find_lost_broker = lambda: (
         None if link.connected.is_set() and not link.stalled else address.url

@@ -308,6 +308,7 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     - `simulated`: true for a demo node, on which the controller simulates the built-in responder.
     - `holds`: the operator's commands that pause a demo node's evictions. The simulated responder
       obeys them.
+    - `has_responder`: false while no worker is connected that would stop a workload on the node.
     - `pod_list`: None until the node has been observed.
     """
 
@@ -323,4 +324,5 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     silence_from_boot_seconds: float | None = 0.0
     simulated: bool = False
     holds: tuple[OperatorCommand, ...] = ()
+    has_responder: bool = True
     pod_list: PodList | None = None

@@ -33,5 +33,7 @@ class WorkerContext[S, G, E]:
     """Returns whether the broker is responding and has delivered its retained messages."""
     is_standalone: bool = False
     """Whether this is the only worker in its process."""
+    has_local_responder: bool = True
+    """Whether this process also runs the responder of the local node."""
     prioritize_eviction: Callable[[], None] = lambda: None
     """Briefly postpones the process's other work, because a threshold has just been breached."""

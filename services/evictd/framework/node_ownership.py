@@ -9,9 +9,9 @@ from collections.abc import Callable, Collection, Sequence
 
 from evictd.bus import Delivery, RetainedSnapshot
 from evictd.bus.presence import read_status
-from evictd.bus.retained_loss_detection import Revision
 from evictd.core.compiled_config import Rules
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.workers import SERVING_ROLES, has_role, is_host_worker
 from evictd.framework.ignored_message_events import Notices
 from evictd.messages.demo_detection import NodeKind, node_kind
 from evictd_schemas import WorkerStatus, topics
@@ -68,7 +68,7 @@ class NodeOwnership:
     A remote node is left alone if it runs its own worker for the role, or if another process has
     published newer messages for it. `rules` returns a node's compiled configuration.
     `rules_by_kind`, if given, replaces it and also receives the node's type (real host, simulator
-    or demo).
+    or demo). `on_custom_worker` is called when a user's own worker takes over a remote node's role.
     """
 
     def __init__(
@@ -76,14 +76,16 @@ class NodeOwnership:
         local_node: str,
         rules: Callable[[str], Rules | None],
         rules_by_kind: Callable[[str, NodeKind], Rules | None] | None = None,
+        on_custom_worker: Callable[[str, Role], None] = lambda _node, _role: None,
     ) -> None:
+        self._on_custom_worker = on_custom_worker
         self._rules_by_kind = rules_by_kind
         self._machines: dict[str, dict[str, str]] = {}
         """For each node named `demo-*`, the `machine` of each worker, including offline ones."""
         self._local_node = local_node
         self._rules = rules
-        self._live: dict[str, dict[str, Revision]] = {}
-        """The online workers of each remote node, with the revision of their last status."""
+        self._live: dict[str, dict[str, WorkerStatus]] = {}
+        """The online workers of each remote node, with the small fields of their last status."""
         self._released: set[str] = set()
         """The remote nodes that another process has taken over."""
 
@@ -101,7 +103,8 @@ class NodeOwnership:
             self._record_machine(parsed_topic.node, worker, None)
         elif (status := read_status(delivery.payload)) is not None:
             self._update_worker(parsed_topic.node, worker, status)
-            self._record_machine(parsed_topic.node, worker, status.machine)
+            machine = status.machine if is_host_worker(status) else None
+            self._record_machine(parsed_topic.node, worker, machine)
 
     def on_snapshot(self, listing: RetainedSnapshot) -> None:
         """Do nothing: each retained message is already handled."""
@@ -136,7 +139,7 @@ class NodeOwnership:
     def _record_machine(self, node: str, worker: str, machine: str | None) -> None:
         """Remember the machine of a demo-named node's worker, to recognize real hosts.
 
-        None removes the entry, because the worker's status message was cleared.
+        None removes the entry, because the status was cleared or says nothing about the host.
         """
         if node_kind(node) is NodeKind.HOST or worker not in (*Role, ALL):
             return
@@ -150,13 +153,21 @@ class NodeOwnership:
 
     def _update_worker(self, node: str, worker: str, status: WorkerStatus) -> None:
         """Record whether a worker is online, ignoring outdated statuses such as a late will."""
-        revision = Revision(epoch=status.epoch, rev=status.connection)
-        if revision < self._live.get(node, {}).get(worker, revision):
+        previous = self._live.get(node, {}).get(worker, status)
+        if (status.epoch, status.connection) < (previous.epoch, previous.connection):
             return
         if status.status not in ONLINE_STATUSES:
             self._forget(node, worker)
         elif node in self._live or len(self._live) < TRACKED_NODES_MAX:
-            self._live.setdefault(node, {})[worker] = revision
+            self._live.setdefault(node, {})[worker] = WorkerStatus(
+                worker=worker,
+                status=status.status,
+                epoch=status.epoch,
+                connection=status.connection,
+                without=tuple(role for role in SERVING_ROLES if role in status.without),
+            )
+            if not is_host_worker(status):
+                self._on_custom_worker(node, Role(status.worker))
 
     def _forget(self, node: str, worker: str) -> None:
         workers = self._live.get(node, {})
@@ -167,5 +178,5 @@ class NodeOwnership:
     def _serves(self, role: Role, node: str) -> bool:
         if node == self._local_node:
             return True
-        live = self._live.get(node, {})
-        return node not in self._released and live.keys().isdisjoint((role.value, ALL))
+        live = self._live.get(node, {}).values()
+        return node not in self._released and not any(has_role(status, role) for status in live)

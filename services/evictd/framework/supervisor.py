@@ -46,7 +46,7 @@ from evictd.system.concurrency import in_thread, leaf_exceptions, wait_for_stop_
 from evictd.system.logs import write_in_background
 from evictd.system.tuning.gc_tuning import raise_gc_threshold
 from evictd_schemas import GatewayStatus, OperatorCommand, topics
-from evictd_schemas.topics import ALL, ParsedTopic, Role
+from evictd_schemas.topics import ALL, WORKERS, ParsedTopic, Role
 from evictd_schemas.values.events import IgnoreCause
 from evictd_schemas.worker_status import WorkerFault
 
@@ -238,7 +238,9 @@ class _Supervisor:
         self._clock = clock
         previous_epochs = [journal.former_epoch for journal in journals.values()]
         self._epoch = Epoch(first_epoch(time.time_ns() // 1_000_000, *previous_epochs))
-        self._ownership = NodeOwnership(process.node, process.rules, process.rules_by_kind)
+        self._ownership = NodeOwnership(
+            process.node, process.rules, process.rules_by_kind, self._release_topics
+        )
         roles = {spec.role for spec in specs}
         self._router = (
             process.extensions.build_router(self._ownership.rules, roles)
@@ -412,9 +414,11 @@ class _Supervisor:
 
     def _build_identity(self) -> ProcessIdentity:
         roles = tuple(spec.role for spec in self._specs)
+        left_out = tuple(role for role in WORKERS if role not in (*roles, Role.GATEWAY))
         return ProcessIdentity(
             node=self._process.node,
             worker=roles[0].value if len(roles) == 1 else ALL,
+            without=() if len(roles) == 1 else left_out,
             roles=roles,
             start_time=datetime.now(UTC),
             machine=self._process.machine,
@@ -460,6 +464,7 @@ class _Supervisor:
             rules=self._ownership.rules_of(spec.role),
             is_connected=self._is_connected,
             is_standalone=len(self._specs) == 1,
+            has_local_responder=any(item.role is Role.RESPONDER for item in self._specs),
             prioritize_eviction=self._prioritize_eviction,
         )
 
@@ -497,6 +502,13 @@ class _Supervisor:
             if owned is not None and owned.node == parsed_topic.node:
                 self._router.disown(topic)
         return False
+
+    def _release_topics(self, node: str, role: Role) -> None:
+        """Stop repairing a role's topics on a remote node, which now has its own worker for it."""
+        filters = output_filters(role, node)
+        for topic in tuple(self._router.own):
+            if any(topics.matches(topic_filter, topic) for topic_filter in filters):
+                self._router.disown(topic)
 
     def _validate_only(self, delivery: Delivery) -> None:
         """Report validation errors in a message that another client sent to this process's topic.

@@ -26,6 +26,7 @@ from evictd.bus.router import Delivery
 from evictd.bus.side_connection import run_side_connection
 from evictd.core.network import bridge_topics
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.workers import is_custom
 from evictd.framework.ignored_message_events import Notices
 from evictd.framework.reload_requests import decode_request
 from evictd.messages.validation.authorship import (
@@ -74,6 +75,8 @@ class TopicMonitor:
         self._notices = notices
         self._patterns: dict[tuple[str, str], Sequence[str]] = {}
         """What each (node, worker) serves. Empty while that worker is disconnected."""
+        self._custom: set[tuple[str, str]] = set()
+        """The (node, worker) of each custom worker, whose output needs no `epoch`."""
 
     async def run(self, address: Address) -> None:
         """Watch the broker for misaddressed messages on a separate connection until cancelled."""
@@ -97,6 +100,8 @@ class TopicMonitor:
                 if isinstance(data, MessageIgnored) and data.cause in _CAUSES:
                     self._notices.reserve(data.topic, data.cause)
         elif is_hand_written_output(parsed_topic, payload):
+            if (parsed_topic.node, parsed_topic.kind.writer) in self._custom:
+                return
             self._notices.publish(
                 topic, IgnoreCause.OUTPUT_TOPIC, explain_output_topic(parsed_topic)
             )
@@ -123,9 +128,13 @@ class TopicMonitor:
 
     def _track_worker(self, node: str, worker: str, payload: bytes) -> None:
         self._patterns.pop((node, worker), None)
+        self._custom.discard((node, worker))
         status = read_status(payload)
+        is_online = status is not None and status.status in ONLINE_STATUSES
+        if status and is_online and is_custom(status) and len(self._custom) < STATUSES_MAX:
+            self._custom.add((node, worker))
         if status is not None and worker in _WORKERS and len(self._patterns) < STATUSES_MAX:
-            self._patterns[node, worker] = status.serves if status.status in ONLINE_STATUSES else ()
+            self._patterns[node, worker] = status.serves if is_online else ()
 
     def _is_served(self, node: str) -> bool:
         """Return whether any evictd process handles this node, counting its own offline workers."""
@@ -140,9 +149,9 @@ class TopicMonitor:
 
     async def _subscribe(self, client: Client) -> None:
         self._patterns.clear()
-        statuses = [topics.WORKER.everywhere(worker=worker) for worker in _WORKERS]
+        self._custom.clear()
         try:
-            await subscribe(client, (*statuses, _NOTICES), no_local=False, qos=0)
+            await subscribe(client, (topics.WORKER.everywhere(), _NOTICES), no_local=False, qos=0)
             await subscribe(client, (SHARED_FILTER,), no_local=False, keeps_flag=True, qos=0)
         except SubscriptionRefusedError as error:
             log.info("reporting unknown topics for this node only", reason=str(error))

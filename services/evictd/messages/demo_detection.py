@@ -8,6 +8,9 @@ from collections.abc import Iterable
 from enum import Enum, auto
 from fnmatch import fnmatchcase
 
+from evictd.core.protocol.workers import is_host_worker
+from evictd_schemas import WorkerStatus
+
 DEMO_PATTERN = "demo-*"
 TRY_IT_NODE = "demo-try"
 """The demo node of the walkthrough, and of the same scenarios in the dashboard."""
@@ -24,6 +27,11 @@ class NodeKind(Enum):
     """`evictd demo --bus`, which stops its simulated workloads itself."""
     DEMO = auto()
     """A node that exists only as manually published test messages."""
+
+
+def classify_by_workers(node: str, statuses: Iterable[WorkerStatus]) -> NodeKind:
+    """Classify a node other than the local one by its name and the workers that run on it."""
+    return node_kind(node, (status.machine for status in statuses if is_host_worker(status)))
 
 
 def node_kind(node: str, machines: Iterable[str] = ()) -> NodeKind:

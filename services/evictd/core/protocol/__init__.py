@@ -8,5 +8,6 @@ evictd's additions:
 - `orders`, `holds` and `drains`: what the evictor and the operator ask for besides one eviction.
 - `annotations`: the facts that a request carries besides its terms.
 - `cause_growth`: what messages say about the growth behind an eviction.
+- `workers`: the roles that a process performs, according to its status.
 - `topic_templates`: the topics on which a workload is asked to prepare.
 """

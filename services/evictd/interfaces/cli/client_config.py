@@ -34,6 +34,7 @@ from evictd.interfaces.cli.output import print_notice
 from evictd.interfaces.cli.parameter_types import Choice
 from evictd.interfaces.views.text.formatting import STRUCTURED, format_document
 from evictd.system import files
+from evictd_schemas.topics import WORKERS
 
 COMPOSE_HOST = "bus"
 """The broker's service name in the Compose files. It does not resolve on the host."""
@@ -81,9 +82,10 @@ NOTICE = (
 @click.option("--force", is_flag=True, help="Overwrite files that evictd did not write.")
 @click.option(
     "--login",
-    type=Choice((OPERATOR, VIEWER, WORKLOAD)),
+    type=Choice((OPERATOR, VIEWER, WORKLOAD, *WORKERS)),
     default=OPERATOR,
-    help="Broker user. Default: operator (full access). Use workload to answer `responders:`.",
+    help="Broker user. Default: operator (full access). Use workload to answer `responders:`, "
+    "and a worker's name to replace it.",
 )
 @click.option(
     "--print", "print_only", is_flag=True, help="Print host, port, user and password instead."

@@ -40,6 +40,7 @@ from evictd.system.clock import SystemClock
 from evictd.workers.evaluator.step import evaluate
 from evictd_schemas import Observation, Pod, Pressure, topics
 from evictd_schemas.configuration import Configuration
+from evictd_schemas.topics import Role
 
 DEFAULT_FILE_NODE = "demo-1"
 """The node of an observation file that names none."""
@@ -199,6 +200,8 @@ async def _fetch_snapshot(
         print_notice(
             f"warning: this uses the last observation of {node}, which is Unknown: {reason}"
         )
+    if cache.find_custom_worker(node, Role.EVICTOR):
+        print_notice(f"warning: this is the built-in order, but {node} has a custom evictor")
 
     rules = rules_on_bus(cache, configuration, node)
     if configuration.node == CENTRAL_NODE and not (configuration.candidates or configuration.nodes):

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 import structlog
 
-from evictd.app.bootstrap import Application, build_application, ensure_state_directory
+from evictd.app.bootstrap import ROLES, Application, build_application, ensure_state_directory
 from evictd.app.config_files import save_config_path
 from evictd.app.credentials import (
     bridge_settings,
@@ -73,20 +73,34 @@ def run_command(worker: str, file: Path | None, broker: str | None, node: str | 
 
 @click.command("up")
 @process_options
-def up_command(file: Path | None, broker: str | None, node: str | None) -> None:
+@click.option(
+    "--without",
+    type=Choice(ROLES),
+    multiple=True,
+    help="Leave out this worker, so that your own can replace it. Can be repeated.",
+)
+def up_command(
+    file: Path | None, broker: str | None, node: str | None, without: tuple[str, ...]
+) -> None:
     """Run all workers in this process until SIGTERM or Ctrl-C.
 
     Unless a broker is configured, evictd starts its own Mosquitto and stops it on exit. SIGHUP
     reloads the configuration.
     """
+    roles = [role for role in ROLES if role not in without]
+    if len(roles) < 2:
+        raise click.UsageError("--without must leave two workers; `evictd run` starts a single one")
+
     config, startup = load_startup_config(file, broker=broker, node=node)
-    application = with_gateway(build_application(config.configuration, startup))
-    call_in_child_process(partial(_check_host, config, application.node))
+    application = with_gateway(build_application(config.configuration, startup, roles))
+    if Role.COLLECTOR in roles:
+        call_in_child_process(partial(_check_host, config, application.node))
     save_config_path(ensure_state_directory(config.configuration), file)
     if not is_startup_quiet():
         _log_mode(application)
         steps = [*list_steps(config.configuration, file, broker)]
-        application = replace(application, listeners=(NextSteps(application.node, steps),))
+        next_steps = NextSteps(application.node, steps, awaits_decision=not without)
+        application = replace(application, listeners=(next_steps,))
     asyncio.run(run_with_broker(application))
 
 
@@ -109,6 +123,9 @@ def _log_mode(application: Application) -> None:
     mode = application.live.rules_of(application.node).mode
     effect = "evictions are enabled" if mode is Mode.ACT else "no workload will be stopped"
     log.info(f"starting; {effect}", mode=mode.value)
+    for role in ROLES:
+        if role not in application.roles:
+            log.warning(f"this node is unprotected until your {role} connects")
 
 
 def _check_host(config: Loaded, node: str) -> None:

@@ -84,7 +84,7 @@ from evictd.rules.host.mode import format_mode
 from evictd.system.runtime_directory import runtime_directory
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
-from evictd_schemas.topics import ALL
+from evictd_schemas.topics import ALL, Role
 from evictd_schemas.values.decision import Mode
 from evictd_schemas.values.eviction import DEFAULT_RESPONDER, ConditionStatus
 
@@ -200,6 +200,8 @@ def _format_stops(status: NodeStatus, now: datetime) -> Iterator[str]:
 
 
 def _format_next_victim(status: NodeStatus) -> str:
+    if Role.EVICTOR in status.custom_workers:
+        return "next:        unknown, because a custom evictor chooses"
     if status.next is None:
         if status.shortfall and status.shortfall.evictable:
             return "next:        no further eviction would help; see `evictd rank`"
@@ -232,18 +234,25 @@ def _format_recent_eviction(entry: RecentEviction, now: datetime) -> str:
 
 def _summarize_workers(status: NodeStatus) -> str:
     on_bus = status.source == "bus"
+    hosts = format_list(status.served_by)
     if status.workers:
-        is_single = status.workers == (ALL,)
-        names = "all in one process" if is_single else ", ".join(status.workers)
-        if is_single and status.runs_gateway:
-            names += ", with the gateway"
+        names = _list_worker_names(status)
+        if status.served_by:
+            names += f"; the others run on node {hosts}"
         if status.unreachable:
             return f"{names} (as last reported)"
         return names if on_bus else f"{names} (alive)"
     if status.served_by:
-        return f"managed by evictd on node {format_list(status.served_by)}"
+        return f"managed by evictd on node {hosts}"
     offline = f"none running on this host (no heartbeat in {runtime_directory()})"
     return "none is ready" if on_bus else offline
+
+
+def _list_worker_names(status: NodeStatus) -> str:
+    if status.workers == (ALL,):
+        return f"all in one process{', with the gateway' if status.runs_gateway else ''}"
+    custom = status.custom_workers
+    return ", ".join(f"{name} (custom)" if name in custom else name for name in status.workers)
 
 
 def format_other_nodes(others: tuple[OtherNode, ...]) -> Iterator[str]:

@@ -12,11 +12,13 @@ from evictd.app.config_check import RejectedConfig, check_config_file
 from evictd.app.credentials import broker_address
 from evictd.app.host_discovery import local_node_name
 from evictd.app.liveness_files import has_exited, liveness_files, read_reason
+from evictd.app.node_settings_lookup import rules_on_bus
 from evictd.client import Cache
 from evictd.config.listen_address import format_url, parse_listen_address
 from evictd.core import structs
 from evictd.core.errors import EvictdError, InputError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.workers import select_online
 from evictd.core.text.formatting import sanitize_text
 from evictd.core.text.redaction import redact
 from evictd.interfaces.cli.client_config import find_published_address
@@ -37,7 +39,7 @@ from evictd.system.concurrency import in_thread
 from evictd_schemas import topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.integrations import Gateway
-from evictd_schemas.topics import ALL, Role
+from evictd_schemas.topics import Role
 from evictd_schemas.values.worker_status import FaultCode
 
 WAIT_SECONDS = 180.0
@@ -119,12 +121,18 @@ async def _describe_when_ready(bus: BusOptions, node: str, *, warns: bool) -> st
             if anyio.current_time() >= deadline or problem == _explain_missing_mount(cache, node):
                 raise TimedOutError(f"node {node} is not protected: {problem}; see the logs")
             await anyio.sleep(POLL_SECONDS)
-        decision = cache.objects(topics.DECISION, node)[0].message
+        mode = _describe_mode(cache, configuration, node)
         for error in list_file_errors(cache, node) if warns else ():
             print_notice(f"warning: {sanitize_text(error)}; run `evictd reload`")
         has_gateway = await _wait_for_gateway(cache, node, configuration, deadline)
-    mode = format_mode(decision.mode, decision.mode_setting)
     return f"on node {node} in mode {mode}{_describe(configuration.gateway) if has_gateway else ''}"
+
+
+def _describe_mode(cache: Cache, configuration: Configuration, node: str) -> str:
+    """Return the evictor's mode, or the configured one if a custom evictor publishes none."""
+    if (decision := cache.get(topics.DECISION, node)) is None:
+        return rules_on_bus(cache, configuration, node).mode
+    return format_mode(decision.mode, decision.mode_setting)
 
 
 async def _wait_for_login(configuration: Configuration, deadline: float) -> None:
@@ -167,13 +175,18 @@ async def _wait_for_gateway(
 
 def _explain_delay(cache: Cache, node: str) -> str:
     """Say why the node is not protected yet; empty once it is."""
-    statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
-    online = {status.worker: status for status in statuses if status.status in ONLINE_STATUSES}
-    if missing := [role.value for role in REQUIRED_ROLES if online.keys().isdisjoint((role, ALL))]:
+    statuses = [entry.message for entry in cache.objects(topics.WORKER, node)]
+    if missing := [role.value for role in REQUIRED_ROLES if not select_online(statuses, role)]:
         return f"not running: {format_list(missing)}"
-    evictor, decision = online.get(Role.EVICTOR) or online[ALL], cache.get(topics.DECISION, node)
-    if decision is None or decision.epoch < evictor.epoch:  # Each start has a higher epoch.
-        return "the evictor has made no decision since it started"
+
+    if cache.find_custom_worker(node, Role.EVICTOR) is None:
+        # Each start has a higher epoch.
+        epoch = max(item.epoch for item in select_online(statuses, Role.EVICTOR))
+        decision = cache.get(topics.DECISION, node)
+        if decision is None or decision.epoch < epoch:
+            return "the evictor has made no decision since it started"
+    elif cache.get(topics.PRESSURE, node) is None:
+        return "no observation has been evaluated"
     return _explain_missing_mount(cache, node) or explain_unreachable(cache, node, utc_now())
 
 

@@ -8,6 +8,7 @@ from msgspec import Struct
 from evictd.client import Cache
 from evictd.core.errors import InputError, PeerError
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.workers import is_custom
 from evictd.interfaces.operations.reply_watcher import ChangeWatcher, TimedOutError
 from evictd.interfaces.views.health.node_health import find_offline_roles
 from evictd.interfaces.views.text.formatting import format_list
@@ -65,8 +66,13 @@ async def reload_node(cache: Cache, node: str, file_version: str, seconds: float
 
 
 def _list_statuses(cache: Cache, node: str) -> dict[str, ConfigurationStatus | None]:
+    """Return the configuration of each connected worker, except the custom ones that have none."""
     statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
-    return {item.worker: item.configuration for item in statuses if item.status in ONLINE_STATUSES}
+    return {
+        item.worker: item.configuration
+        for item in statuses
+        if item.status in ONLINE_STATUSES and (item.configuration or not is_custom(item))
+    }
 
 
 def _raise_for_failures(answers: dict[str, ConfigurationStatus], silent: list[str]) -> None:

@@ -29,7 +29,7 @@ from evictd.interfaces.simulation.causal_order import restore_causal_order
 from evictd.interfaces.simulation.command_order import order_commands
 from evictd.interfaces.simulation.lost_statuses import LostStatuses
 from evictd.interfaces.simulation.recording import RULES_REVISION, RecordedMessage, Recording
-from evictd.messages.demo_detection import NodeKind, node_kind
+from evictd.messages.demo_detection import NodeKind, classify_by_workers
 from evictd.messages.observations import merge_observation, observation_problems, sequence_of
 from evictd.rules.eviction_manager.evaluation.state import (
     EvaluatorInput,
@@ -89,7 +89,7 @@ def _kind_of(recording: Recording, node: str) -> NodeKind:
     statuses = (
         read_status(line.content) for line in recording.lines if topics.matches(workers, line.topic)
     )
-    return node_kind(node, (status.machine for status in statuses if status is not None))
+    return classify_by_workers(node, filter(None, statuses))
 
 
 def replay(recording: Recording, configuration: Configuration | None = None) -> Report:

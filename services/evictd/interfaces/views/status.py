@@ -40,11 +40,14 @@ from evictd.interfaces.problems.coverage import (
 from evictd.interfaces.views.disk.inventory import DiskExcerpt, list_excerpts
 from evictd.interfaces.views.health.gateway_health import is_gateway_working
 from evictd.interfaces.views.health.node_health import (
+    REQUIRED_ROLES,
     BridgeState,
     explain_unreachable,
     get_bridge_state,
     get_current_pressure,
+    is_self_sufficient,
     list_protecting_workers,
+    list_worker_names,
 )
 from evictd.interfaces.views.health.problems import read_node_state
 from evictd.interfaces.views.predictions.eligibility import list_ignored_settings
@@ -178,7 +181,8 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     - `simulated_stops`: the pods that a demo node has pretended to stop.
     - `holds`: descriptions of the active operator holds.
     - `workers`: the workers that are ready.
-    - `served_by`: the nodes whose workers manage this one, if it has none of its own.
+    - `custom_workers`: those of them that a user's own program replaces.
+    - `served_by`: the other nodes whose workers manage this one, if it lacks its own.
     - `shortfall`, `reliefs`: what evictions must free for `signal`, and what recent ones freed.
     - `resources`: the available memory, swap and disk space.
     - `leaks`: the suspected leaks.
@@ -207,6 +211,7 @@ class NodeStatus(Struct, frozen=True, kw_only=True, rename="camel"):
     holds: tuple[str, ...] = ()
     next: NextVictim | None = None
     workers: tuple[str, ...] = ()
+    custom_workers: tuple[str, ...] = ()
     served_by: tuple[str, ...] = ()
     evicted: tuple[RecentEviction, ...] = ()
     journal: str = ""
@@ -238,10 +243,12 @@ def build_status(cache: Cache, rules: Rules, present: NodeState, now: datetime) 
     observation = cache.get(topics.OBSERVATION, node)
     statuses = list_protecting_workers(cache, node)
     running = tuple(_list_running_evictions(cache, node))
-    ready = [status.worker for status in statuses if status.status == PresenceStatus.READY]
+    ready = [*list_worker_names(item) for item in statuses if item.status == PresenceStatus.READY]
+    custom = tuple(role.value for role in REQUIRED_ROLES if cache.find_custom_worker(node, role))
+    serving = () if is_self_sufficient(cache, node) else list_serving_nodes(cache, node)
     own_process = cache.get(topics.WORKER, node, worker=Role.GATEWAY)
     gateway = [own_process.worker] if own_process and is_gateway_working(own_process) else []
-    ranking = get_ranking(cache, rules, node, now)
+    ranking = () if Role.EVICTOR in custom else get_ranking(cache, rules, node, now)
 
     notes = [*list_ignored_settings(observation, decision), *describe_delays(present.workers)]
     if unlisted := list_unlisted_services(present):
@@ -268,7 +275,8 @@ def build_status(cache: Cache, rules: Rules, present: NodeState, now: datetime) 
         ),
         resources=list_resources(rules, observation),
         workers=tuple(sorted((*ready, *gateway))),
-        served_by=() if statuses else tuple(list_serving_nodes(cache, node)),
+        custom_workers=custom,
+        served_by=tuple(host for host in serving if host != node),
         others=tuple(list_other_nodes(cache, node, now)),
         unreachable=explain_unreachable(cache, node, now),
         bridge=get_bridge_state(cache, node),

@@ -701,6 +701,8 @@ def _derive_dry_run_conditions(
         return conditions.PENDING
     entry = responders.responder_status(eviction.status.responders, DEFAULT_RESPONDER)
     report_message = entry.message if entry is not None else ""
+    if not (report_message or rules.has_responder):
+        report_message = "the dry run ended, because no responder worker is connected to check it"
     return failure(
         ConditionReason.DRY_RUN, report_message or f"the dry run finished; mode is {rules.mode}"
     )

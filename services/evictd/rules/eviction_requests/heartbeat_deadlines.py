@@ -74,6 +74,8 @@ def effective_deadline(
     # Unlike upstream, heartbeats pass through the controller. Those that were sent during its own
     # outage get time to arrive.
     is_builtin_dry_run = is_dry and entry.name == DEFAULT_RESPONDER
+    if is_builtin_dry_run and not rules.has_responder:  # No report can come.
+        return structs.replace(deadline, time=entry.start_time)
     if deadline.time is not None and not is_builtin_dry_run:
         deadline = structs.replace(deadline, time=max(deadline.time, enforcement_start(rules, now)))
 

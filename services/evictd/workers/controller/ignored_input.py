@@ -54,6 +54,14 @@ def explain_missing_pod_list(node: str) -> str:
     )
 
 
+def explain_missing_responder(node: str) -> str:
+    """Explain an Eviction that has reached the built-in responder, whose worker is not there."""
+    return (
+        f"the Eviction needs {DEFAULT_RESPONDER} to stop the workload, but node {node} has no"
+        " connected responder worker; run `evictd run responder` there, or your own replacement"
+    )
+
+
 def explain_missed_withdrawal(active_topics: list[str]) -> str:
     """Explain a withdrawal on a topic without a request, given the requests that continue."""
     listed = " and ".join(active_topics[:LISTED_REQUESTS_MAX])

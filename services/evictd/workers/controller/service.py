@@ -61,6 +61,7 @@ from evictd.workers.controller.ignored_input import (
     describe_unused_terms,
     explain_missed_withdrawal,
     explain_missing_pod_list,
+    explain_missing_responder,
     explain_repeated_report,
 )
 from evictd.workers.controller.message_routing import MessageRouter
@@ -68,6 +69,11 @@ from evictd.workers.controller.recovery import Recovery, is_independent_of_broke
 from evictd.workers.controller.rejected_requests import RejectedRequests
 from evictd.workers.controller.request_intake import RequestIntake
 from evictd.workers.controller.request_retention import RequestRetention
+from evictd.workers.controller.responder_presence import (
+    ResponderPresence,
+    awaits_stop,
+    list_status_topics,
+)
 from evictd.workers.controller.snapshot_buffer import SnapshotBuffer
 from evictd.workers.controller.target_index import parse_key
 from evictd.workers.controller.target_queue import (
@@ -131,6 +137,7 @@ class Controller:
         self._retention = RequestRetention(context, self.notices, self._router.index.request)
         self._queue = TargetQueue(context.inbox)
         self._buffer = SnapshotBuffer()
+        self._responders = ResponderPresence(context.node if context.has_local_responder else None)
 
         self._rejected = RejectedRequests(self.publisher, context.clock)
         self._intake = RequestIntake(
@@ -174,7 +181,11 @@ class Controller:
             topics.OBSERVATION,
             topics.HOLDS,
         )
-        return (self._retention.bridge_topic, *(kind.everywhere(scope) for kind in kinds))
+        return (
+            self._retention.bridge_topic,
+            *list_status_topics(scope),
+            *(kind.everywhere(scope) for kind in kinds),
+        )
 
     @property
     def retain_flag_filter(self) -> str:
@@ -229,6 +240,10 @@ class Controller:
         parsed = topics.parse(delivery.topic)
         if parsed is None:
             self._retention.observe_bridge(delivery)
+        elif parsed.kind is topics.WORKER:
+            self._responders.record_status(delivery.topic, delivery.payload)
+            for key in self._router.index.keys_of(parsed.node):
+                self._explain_missing_responder(parsed.node, self.states.get(key, TargetState()))
         elif delivery.topic != self._retention.writing_topic and self._serves(
             parsed.node, delivery.topic
         ):
@@ -401,6 +416,23 @@ class Controller:
                 topic, IgnoreCause.MISSING_OBSERVATION, explain_missing_pod_list(node)
             )
 
+    def _has_responder(self, node: str) -> bool:
+        """Return whether a worker would carry out a stop. Assumed until the statuses are known."""
+        rules = self._context.rules(node)
+        is_real = rules is not None and not rules.simulated
+        is_known = self._recovery.has_snapshot and self._context.is_connected()
+        return not (is_real and is_known) or self._responders.is_connected(node)
+
+    def _explain_missing_responder(self, node: str, state: TargetState) -> None:
+        if self._has_responder(node):
+            return
+        for eviction in filter(awaits_stop, state.evictions):
+            names = {"namespace": eviction.metadata.namespace, "name": eviction.metadata.name}
+            topic = topics.EVICTION.at(node, **names)
+            self.notices.publish(
+                topic, IgnoreCause.MISSING_RESPONDER, explain_missing_responder(node)
+            )
+
     def _explain_report(self, topic: str, decoded: DecodedMessage, state: TargetState) -> None:
         """Explain why an accepted, hand-written report does less than it seems to."""
         responder = decoded.parsed_topic.participant
@@ -510,6 +542,7 @@ class Controller:
             boot_id=self._boot_id,
             era=self._boot_id or f"epoch {self._context.epoch.epoch}",
             silence_from_boot_seconds=self._enforce_deadlines_from,
+            has_responder=self._has_responder(node),
             pod_list=self._router.observations.pod_list(node),
         )
 
@@ -569,6 +602,8 @@ class Controller:
 
         self._router.index.update(key, state, after)
         self._queue.update_priority(key, after)
+        self._explain_missing_responder(target.node, after)
+
         # An empty state means that the target has no requests or Evictions left.
         if after == TargetState():
             self._router.observations.drop(key)

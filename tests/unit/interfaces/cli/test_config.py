@@ -28,6 +28,7 @@ from evictd.workers.collector.sampler import SOURCE_WAIT_SECONDS
 from evictd_schemas import Stopped, topics
 from evictd_schemas.configuration import Configuration
 from evictd_schemas.export import documents
+from evictd_schemas.topics import Role
 
 Run = Callable[..., Result]
 WARNING = 'workloads["jobs/DB"]: matches no running workload, so it protects nothing'
@@ -226,8 +227,8 @@ def test_startup_prints_each_warning_once(
     async def exit_at_once(_application: Application) -> None:
         """Replace the workers, which would run until a signal arrives."""
 
-    def build(configuration: Configuration, _startup: object) -> Application:
-        return Application(live=LiveConfiguration(configuration, "edge-7"), roles=())
+    def build(configuration: Configuration, _startup: object, roles: list[Role]) -> Application:
+        return Application(live=LiveConfiguration(configuration, "edge-7"), roles=roles)
 
     monkeypatch.setattr("evictd.interfaces.cli.run.run_with_broker", exit_at_once)
     monkeypatch.setattr("evictd.interfaces.cli.run.build_application", build)

@@ -196,14 +196,14 @@ def test_missing_lost_and_late_workers_are_listed() -> None:
         bus.publish(topics.WORKER, {"worker": worker, "status": "ready"}, worker=worker)
     bus.publish(topics.WORKER, {"worker": "responder", "status": "lost"}, worker="responder")
     late = {"worker": "evaluator", "status": "ready", "epoch": 2, "lag": {"loop": 4.5}}
-    bus.publish(topics.WORKER, late, worker="evaluator")
+    bus.publish(topics.WORKER, late | {"machine": "m1"}, worker="evaluator")
     behind = {
         "worker": "controller",
         "status": "ready",
         "epoch": 2,
         "message": "journal write failed",
     }
-    bus.publish(topics.WORKER, behind, worker="controller")
+    bus.publish(topics.WORKER, behind | {"machine": "m1"}, worker="controller")
     bus.publish_pressure("False")
     assert [problem.detail for problem in node_status(bus).problems] == [
         "the responder is not connected to the broker",
@@ -211,7 +211,7 @@ def test_missing_lost_and_late_workers_are_listed() -> None:
         "journal write failed",
     ]
     assert screen(bus)[-2:] == [
-        "workers:     collector, controller, evaluator",
+        "workers:     collector (custom), controller, evaluator",
         "note:        evaluator: event loop lagged by 4.5 s",
     ]
 

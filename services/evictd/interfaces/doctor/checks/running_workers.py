@@ -17,6 +17,7 @@ from evictd.interfaces.problems import Code, Problem
 from evictd.interfaces.problems.coverage import COVER_SERVICES, describe_unlisted
 from evictd.interfaces.problems.workers import DIAGNOSE
 from evictd.interfaces.views.health.gateway_health import GATEWAY_MISSING, is_gateway_missing
+from evictd.interfaces.views.health.node_health import list_worker_names
 from evictd.interfaces.views.predictions.eviction_plan import describe_shared_budgets
 from evictd_schemas import Pod, WorkerStatus
 from evictd_schemas.topics import ALL, Role
@@ -117,7 +118,7 @@ def _report_unread_file(facts: StackFacts) -> Finding:
 
 def _check_workers(facts: StackFacts) -> Iterator[Finding]:
     """List the running workers as a passed check, unless an open problem fails that check."""
-    names = sorted(status.worker for status in facts.running)
+    names = sorted([*list_worker_names(status) for status in facts.running])
     failed = {FAILING_CHECKS.get(item.code) for item in facts.problems}
     if names == [Role.GATEWAY] and facts.node != CENTRAL_NODE:
         yield note("workers", f"only the gateway is running on {facts.node}", remedy=START_REMEDY)

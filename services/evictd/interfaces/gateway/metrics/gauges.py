@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.workers import has_role
 from evictd.core.signals.names import Unit, find_signal, unit_of
 from evictd.core.text.formatting import threshold_kind
 from evictd.core.workloads.names import qualified_name
@@ -84,7 +85,7 @@ def _read_connections(state: GatewayState, node: str, *, is_demo: bool) -> Itera
 
     statuses = [entry.message for entry in state.cache.objects(topics.WORKER, node)]
     for role in () if is_demo else REQUIRED_ROLES:
-        matching = [status for status in statuses if status.worker in (role, topics.ALL)]
+        matching = [status for status in statuses if has_role(status, role)]
         if matching:
             is_up = any(status.status in ONLINE_STATUSES for status in matching)
             yield "worker_up", {"worker": role.value}, is_up

@@ -4,8 +4,8 @@ A node that loses power or its network leaves its last state on the broker. Ever
 that state asks `explain_unreachable` first.
 
 A node is *unreachable* if it is disconnected from the broker, or *silent*: its latest observation
-is too old. A *role* is one worker's job, such as collector. A process performs one role, or all of
-them under the name `ALL`. In a fleet, a *bridge* connects a node's broker to the central one.
+is too old. A *role* is one worker's job, such as collector. A process performs one role, or
+several under the name `all`. In a fleet, a *bridge* connects a node's broker to the central one.
 """
 
 import math
@@ -19,15 +19,14 @@ import anyio
 from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.protocol.constants import ONLINE_STATUSES
+from evictd.core.protocol.workers import SERVING_ROLES, has_role, is_custom
 from evictd.messages.demo_detection import SIMULATED_MACHINE
 from evictd.messages.observations import GAP_INTERVALS
 from evictd_schemas import Pressure, WorkerStatus, topics
-from evictd_schemas.topics import ALL, WORKERS, Role
+from evictd_schemas.topics import WORKERS, Role
 from evictd_schemas.values.eviction import ConditionStatus
 
-REQUIRED_ROLES = tuple(role for role in WORKERS if role is not Role.GATEWAY)
-SERVING_ROLES = (Role.EVALUATOR, Role.EVICTOR, Role.CONTROLLER)
-"""The roles that one node can perform for another."""
+REQUIRED_ROLES: tuple[Role, ...] = tuple(role for role in WORKERS if role is not Role.GATEWAY)
 SILENCE_SECONDS_MIN = 20.0
 """Under pressure the sampling interval is far shorter than ordinary network delays."""
 UNREACHABLE_REASON = "NodeStatusUnknown"
@@ -68,30 +67,44 @@ def list_protecting_workers(cache: Cache, node: str) -> list[WorkerStatus]:
     cached = (entry.message for entry in cache.objects(topics.WORKER, node))
     statuses = [status for status in cached if status.worker != Role.GATEWAY]
     online = [status for status in statuses if status.status in ONLINE_STATUSES]
-    workers = {status.worker for status in online}
-    is_every_role_online = ALL in workers or workers.issuperset(REQUIRED_ROLES)
+    is_every_role_online = all(_select_role(online, role) for role in REQUIRED_ROLES)
     return online if is_every_role_online else statuses
+
+
+def list_workers_by_role(cache: Cache, node: str) -> dict[Role, list[WorkerStatus]]:
+    """Return the workers, online or not, that perform each role for a node.
+
+    Unless the node has a built-in worker of its own for a role, the workers that other nodes run
+    for it count too. They serve a demo node, and stand in for a custom worker that has left.
+    """
+    own = list_protecting_workers(cache, node)
+    serving = [status for _, status in cache.list_serving_workers(node)]
+
+    workers = {role: _select_role(own, role) for role in REQUIRED_ROLES}
+    for role in SERVING_ROLES:
+        if all(map(is_custom, workers[role])):
+            workers[role] += _select_role(serving, role)
+    return workers
 
 
 def find_offline_roles(cache: Cache, node: str) -> list[Role]:
     """Return the roles that once worked for a node and have no connected worker now.
 
-    If the node has no worker of its own for a role, as with a demo node, the workers that other
-    nodes run for it are checked instead. Simulated workers never count as offline.
+    Simulated workers never count as offline.
     """
-    own = list_protecting_workers(cache, node)
-    serving = [status for _, status in cache.list_serving_workers(node)]
-
     offline: list[Role] = []
-    for role in REQUIRED_ROLES:
-        statuses = _select_role(own, role)
-        if not statuses and role in SERVING_ROLES:
-            statuses = _select_role(serving, role)
-
+    for role, statuses in list_workers_by_role(cache, node).items():
         real = [status for status in statuses if status.machine != SIMULATED_MACHINE]
         if real and not any(status.status in ONLINE_STATUSES for status in real):
             offline.append(role)
     return offline
+
+
+def list_worker_names(status: WorkerStatus) -> list[str]:
+    """Return a process's name, or its roles if `all` would not be true."""
+    if not status.without:
+        return [status.worker]
+    return [role.value for role in REQUIRED_ROLES if has_role(status, role)]
 
 
 def is_self_sufficient(cache: Cache, node: str) -> bool:
@@ -101,7 +114,7 @@ def is_self_sufficient(cache: Cache, node: str) -> bool:
 
 
 def _select_role(statuses: Iterable[WorkerStatus], role: Role) -> list[WorkerStatus]:
-    return [status for status in statuses if status.worker in (role, ALL)]
+    return [status for status in statuses if has_role(status, role)]
 
 
 def explain_unreachable(cache: Cache, node: str, now: datetime) -> str:

@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 
 from evictd.client import Cache
+from evictd.core.protocol.workers import has_role
 from evictd.interfaces.problems import Code, Problem
 from evictd.interfaces.views.reports.history import find_journal
 from evictd.system.storage.state_file import FILE_BYTES_MAX, read_limited
@@ -32,7 +33,7 @@ OUTAGE_CODES = (
 def find_responder(cache: Cache, node: str) -> WorkerStatus | None:
     """Return the status of the node's newest responder."""
     statuses = (entry.message for entry in cache.objects(topics.WORKER, node))
-    responders = [item for item in statuses if item.worker in (Role.RESPONDER, topics.ALL)]
+    responders = [item for item in statuses if has_role(item, Role.RESPONDER)]
     return max(responders, key=lambda status: status.epoch, default=None)
 
 

@@ -21,13 +21,14 @@ from evictd.interfaces.views.health.node_health import (
     explain_unreachable,
     find_offline_roles,
     list_protecting_workers,
+    list_workers_by_role,
 )
 from evictd.interfaces.views.health.outages import find_responder
 from evictd.interfaces.views.predictions.forecasts import describe_forecasts
 from evictd.interfaces.views.resources.holds import list_active_holds
 from evictd.interfaces.views.resources.nodes import list_host_names
 from evictd.interfaces.views.text.formatting import EMPTY_CELL, Item, ResourceTable, format_age
-from evictd.messages.demo_detection import NodeKind, node_kind
+from evictd.messages.demo_detection import NodeKind, classify_by_workers
 from evictd.messages.observations import all_conditions_unknown
 from evictd_schemas import WorkerStatus, topics
 from evictd_schemas.configuration import Configuration
@@ -61,7 +62,7 @@ def read_node_state(
         node=node,
         time=observation.time if observation else now,
         uptime_seconds=observation.uptime_seconds if observation else None,
-        is_demo=node_kind(node, (item.machine for item in workers)) is not NodeKind.HOST,
+        is_demo=classify_by_workers(node, workers) is not NodeKind.HOST,
         silence=silence,
         pressure=pressure,
         decision=cache.get(topics.DECISION, node),
@@ -89,11 +90,16 @@ def _list_missing_roles(cache: Cache, node: str) -> list[Role]:
 
     A node without an evaluator leaves its decisions to another node, and needs only a responder.
     """
-    names = {status.worker for status in list_protecting_workers(cache, node)}
-    if topics.ALL in names or names.isdisjoint((Role.COLLECTOR, Role.EVALUATOR)):
+    own = list_protecting_workers(cache, node)
+    names = {status.worker for status in own}
+    is_demo = classify_by_workers(node, own) is NodeKind.DEMO
+    if is_demo or names.isdisjoint((topics.ALL, Role.COLLECTOR, Role.EVALUATOR)):
         return []
-    needed = REQUIRED_ROLES if Role.EVALUATOR in names else (Role.RESPONDER,)
-    return [role for role in needed if role not in names]
+
+    decides = not names.isdisjoint((topics.ALL, Role.EVALUATOR))
+    needed = REQUIRED_ROLES if decides else (Role.RESPONDER,)
+    workers = list_workers_by_role(cache, node)
+    return [role for role in needed if not workers[role]]
 
 
 def _explain_silence(cache: Cache, node: str, now: datetime) -> str:

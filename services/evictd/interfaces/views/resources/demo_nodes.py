@@ -7,7 +7,7 @@ from evictd.client import Cache
 from evictd.core import structs
 from evictd.core.protocol.constants import PRESSURE_REQUESTERS
 from evictd.core.workloads.names import qualified_name
-from evictd.messages.demo_detection import NodeKind, node_kind
+from evictd.messages.demo_detection import NodeKind, classify_by_workers
 from evictd_schemas import Observation, topics
 from evictd_schemas.values.decision import Action, Mode, Verdict
 
@@ -17,7 +17,9 @@ SIMULATED_STOP = "Stopped (simulated)"
 
 def classify_node(cache: Cache, node: str) -> NodeKind:
     """Distinguish a real host from a demo node by its name and its workers' statuses."""
-    return node_kind(node, (entry.message.machine for entry in cache.objects(topics.WORKER, node)))
+    return classify_by_workers(
+        node, (entry.message for entry in cache.objects(topics.WORKER, node))
+    )
 
 
 def find_simulated_stops(cache: Cache, node: str) -> frozenset[str]:

@@ -11,6 +11,7 @@ from datetime import datetime
 
 from evictd.client import Cache, CacheEntry
 from evictd.core.protocol.constants import DEFAULT_PRIORITY, ONLINE_STATUSES
+from evictd.core.protocol.workers import has_role
 from evictd.core.text.diagnosis import Diagnosis
 from evictd.core.text.plain_words import describe_interruption
 from evictd.core.workloads.names import qualified_name
@@ -168,7 +169,7 @@ def _list_builtin(cache: Cache, node: str) -> Iterator[Item]:
     """
     for worker in (Role.RESPONDER.value, ALL):
         status = cache.get(topics.WORKER, node, worker=worker)
-        if status is not None:
+        if status is not None and has_role(status, Role.RESPONDER):
             yield Item(
                 name=DEFAULT_RESPONDER,
                 cells=(
