@@ -7,11 +7,12 @@ virtual time (for example, looptime) long deadlines pass instantly.
         await harness.evict("web")
         await harness.until(lambda: harness.state("web") == "Completed")
         assert harness.reports("web")[-1].message == "everything is saved"
+        eviction = await harness.finish("web")
 """
 
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
-from typing import Any
+from typing import Any, cast
 from uuid import UUID, uuid5
 
 import anyio
@@ -31,6 +32,7 @@ from evictd.responder.broker_connection import ResponderIdentity, ResponderPrese
 from evictd.responder.handler_runner import ResponderRunner
 from evictd.system.clock import LoopClock
 from evictd.system.concurrency import inline
+from evictd.workers.controller.responder_presence import awaits_stop
 from evictd.workers.controller.service import Controller
 from evictd_schemas import (
     DeclaredResponder,
@@ -47,6 +49,7 @@ from evictd_schemas import (
 )
 from evictd_schemas.topics import Role
 from evictd_schemas.values.decision import Mode
+from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 NODE = "stage-1"
 NAMESPACE = "shop"
@@ -64,7 +67,7 @@ UNTIL_SECONDS = 7_200.0
 
 
 class ResponderHarness:
-    """An in-memory node for testing a responder. Also exported as `ResponderHarness`.
+    """An in-memory node for testing a responder.
 
     `name` arguments are workload names in the namespace `shop`.
     """
@@ -146,6 +149,30 @@ class ResponderHarness:
         """Remove a workload from the node, as if it had exited."""
         del self._pods[name]
         await self.observe()
+
+    async def finish(self, name: str) -> Eviction:
+        """Wait for the built-in responder's turn, stop the workload, and return the final Eviction.
+
+        Until this is called, the Eviction stays open, so that a test can still withdraw it. A dry
+        run leaves the workload running. Raises `TimeoutError` if that turn never comes.
+        """
+        await self.until(lambda: (found := self.eviction(name)) and awaits_stop(found))
+        eviction = cast("Eviction", self.eviction(name))
+
+        is_stopped = not eviction.status.dry_run
+        report = Report(
+            eviction_uid=eviction.metadata.uid,
+            completion_time=self.clock.now().utc,
+            target_gone=is_stopped,
+        )
+        levels = topics.levels(DEFAULT_RESPONDER)
+        topic = topics.REPORT.at(NODE, namespace=NAMESPACE, name=eviction.metadata.name, **levels)
+        self.bus.publish(topic, msgspec.json.encode(report), retain=True)
+        await self.settle()
+
+        if is_stopped:
+            await self.remove(name)
+        return cast("Eviction", self.eviction(name))
 
     async def withdraw(self, name: str) -> None:
         """Withdraw all eviction requests for a workload."""
@@ -297,10 +324,7 @@ class ResponderHarness:
 
 @asynccontextmanager
 async def responder_harness(responder: Responder) -> AsyncIterator[ResponderHarness]:
-    """Run a responder on an in-memory node for the duration of the block.
-
-    Also exported as `responder_harness`.
-    """
+    """Run a responder on an in-memory node for the duration of the block."""
     async with anyio.create_task_group() as tasks:
         harness = ResponderHarness(responder, tasks)
         harness.bus.attach(harness)

@@ -404,3 +404,14 @@ async def test_handler_uses_application_topics() -> None:
         harness.bus.publish("plant/reply", b"pong", retain=False)
         await harness.until(lambda: harness.state("web") == "Completed")
         assert harness.reports("web")[-1].message == "pong"
+
+
+@pytest.mark.parametrize(("dry_run", "outcome"), [(False, "TargetEvicted"), (True, "Failed")])
+async def test_harness_takes_an_eviction_to_its_end(dry_run: bool, outcome: str) -> None:
+    responder = Responder(name=DRAIN, respond=Drain().respond, supports_dry_run=True)
+    async with responder_harness(responder) as harness:
+        await harness.evict("web", dry_run=dry_run)
+        eviction = await harness.finish("web")
+        assert harness.state("web") == "Completed"
+        met = [item.type for item in eviction.status.conditions if item.status == "True"]
+        assert met == [outcome]
