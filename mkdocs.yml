@@ -36,6 +36,7 @@ nav:
       - Image cleanup: guides/image-cleanup.md
       - Responders: guides/responders.md
       - Writing a responder: guides/writing-a-responder.md
+      - Replacing a worker: guides/replacing-a-worker.md
       - Disruption budgets: guides/disruption-budgets.md
       - Holds: guides/holds.md
       - Stopping and restarting on request: guides/stopping-and-restarting-on-request.md

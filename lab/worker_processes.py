@@ -113,6 +113,8 @@ class WorkerProcesses:
     broker: str | None = None
     node: str
     beside: tuple[str, ...] = ()
+    without: tuple[str, ...] = ()
+    """The workers that `up` leaves out."""
     processes: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
 
     @property
@@ -161,7 +163,8 @@ class WorkerProcesses:
 
     def start(self, worker: str, **variables: str) -> subprocess.Popen[bytes]:
         """Start one worker (or `up`), appending its output to a separate log file."""
-        arguments = ("up",) if worker == "up" else ("run", worker)
+        left_out = [f"--without={name}" for name in self.without]
+        arguments = ("up", *left_out) if worker == "up" else ("run", worker)
         with self._log(worker).open("ab") as log:
             self.processes[worker] = subprocess.Popen(
                 [*self.beside, sys.executable, "-m", "evictd", *arguments],
