@@ -65,6 +65,12 @@ def create_target(namespace: Namespace, name: str, **spec: Any) -> PodReference:
     return PodReference(namespace=namespace.name, name=name, uid=namespace.create_pod(name, **spec))
 
 
+def create_replica(namespace: Namespace, name: str) -> str:
+    """Create a pod with a controller, without which node pressure would not evict it."""
+    owner = DAEMON_SET | {"kind": "ReplicaSet", "name": name}
+    return namespace.create_pod(name, {"ownerReferences": [owner]})
+
+
 def count_requests(namespace: Namespace, verb: str) -> int:
     events = namespace.cluster.audit(namespace.name)
     return sum(item["verb"] == verb and item["objectRef"]["resource"] == "pods" for item in events)
@@ -196,9 +202,9 @@ def test_blocked_pod_gives_way_under_pressure(
 ) -> None:
     kubelet.usage = {
         namespace.create_pod("agent", {"ownerReferences": [DAEMON_SET]}): 4 * GIB,
-        namespace.create_pod("database"): 3 * GIB,
-        namespace.create_pod("batch"): 2 * GIB,
-        namespace.create_pod("web"): GIB,
+        create_replica(namespace, "database"): 3 * GIB,
+        create_replica(namespace, "batch"): 2 * GIB,
+        create_replica(namespace, "web"): GIB,
     }
     namespace.create_budget("database", 1)
     grace = {"memory.available": "1s"}
@@ -225,7 +231,7 @@ def test_blocked_pod_gives_way_under_pressure(
 def test_default_mode_only_observes(
     tmp_path: Path, namespace: Namespace, kubelet: MockKubelet
 ) -> None:
-    kubelet.usage = {namespace.create_pod("web"): GIB}
+    kubelet.usage = {create_replica(namespace, "web"): GIB}
     kubelet.available_bytes = GIB // 2
     with run_evictd(tmp_path, namespace, kubelet, evictionHard={"memory.available": "1Gi"}) as (
         workers,

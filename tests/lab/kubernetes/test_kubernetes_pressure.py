@@ -212,7 +212,10 @@ def node(cluster: ControlPlane, tmp_path: Path) -> Iterator[Node]:
 def test_nothing_is_evicted_if_only_a_blocked_pod_would_help(node: Node) -> None:
     release = node.release
     requests = {"name": "main", "image": "app", "resources": {"requests": {"memory": "7100Mi"}}}
-    release.create_pod("database", containers=[requests])
+    # Node pressure evicts only a pod with a controller. This owner exists, so the pod is kept.
+    owner = {"apiVersion": "v1", "kind": "Namespace", "name": release.name, "controller": True}
+    owner["uid"] = node.cluster.call("GET", release.path)["metadata"]["uid"]
+    release.create_pod("database", {"ownerReferences": [owner]}, containers=[requests])
     release.create_budget("database", 1)
     for name in ("one", "two", "three"):
         release.create_pod(name)
