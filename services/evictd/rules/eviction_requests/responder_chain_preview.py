@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
+from evictd.core import structs
 from evictd.rules.eviction_requests.eviction_sync import resolve_deadlines
 from evictd.rules.eviction_requests.heartbeat_deadlines import RECONNECT_TIMEOUT_SECONDS
 from evictd.rules.eviction_requests.responders import (
@@ -27,7 +28,8 @@ class PlannedResponder(Struct, frozen=True, kw_only=True):
     """A responder that would run if the pod were evicted, with its priority and deadlines.
 
     `declared` is true if the pod lists the responder. `status` comes from the responder's
-    registration and is None if it has not registered.
+    registration and is None if it has not registered. A native EvictionRequest reaches a responder
+    that `is_native`, after the others.
     """
 
     name: str
@@ -35,6 +37,7 @@ class PlannedResponder(Struct, frozen=True, kw_only=True):
     deadlines: ResponderDeadlines
     declared: bool
     status: str | None
+    is_native: bool = False
 
     @property
     def builtin(self) -> bool:
@@ -95,14 +98,23 @@ def preview_chain(pod: Pod, registrations: Mapping[str, Registration]) -> ChainP
     chain, _ = build_chain((), target, pod, registrations)
 
     declared = {item.name: item for item in pod.eviction_responders}
-    planned = tuple(
+    *custom, builtin = (
         _plan_responder(item, declared.get(item.name), registrations.get(item.name))
         for item in sort_chain(chain)
     )
 
+    native_names = set(pod.native_responders).difference(item.name for item in chain)
+    native = (
+        structs.replace(_plan_responder(item, declared[item.name], None), is_native=True)
+        for item in sort_chain(
+            TargetResponder(name=name, priority=declared[name].priority)
+            for name in native_names & declared.keys()
+        )
+    )
+
     grace = pod.termination_grace_period_seconds
     return ChainPreview(
-        responders=planned,
+        responders=(*custom, *native, builtin),
         grace_seconds=None if grace is None else float(grace),
         omitted=list_omitted(chain, pod, registrations),
     )

@@ -188,6 +188,8 @@ def _build_cells(position: int, responder: PlannedResponder) -> tuple[str, ...]:
 
 
 def _describe_source(responder: PlannedResponder) -> str:
+    if responder.is_native:
+        return "a native request"
     parts = ["the workload"] if responder.declared else []
     if responder.status is not None:
         parts.append(f"registration ({responder.status})")

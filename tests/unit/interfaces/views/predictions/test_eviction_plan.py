@@ -32,6 +32,18 @@ def test_plan_lists_responders_and_worst_case() -> None:
     assert [responder["registration"] for responder in document["chain"]] == ["ready", None, None]
 
 
+def test_native_responders_come_after_the_own_chain() -> None:
+    bus = FakeBus()
+    named = [{"name": DRAIN, "priority": 20000}, {"name": "acme.io/copy", "priority": 2000}]
+    bus.observe(pod("web", evictionResponders=named, nativeResponders=[DRAIN, "acme.io/copy"]))
+    bus.publish(topics.REGISTRATION, {"status": "ready"}, domain="acme.io", key="copy")
+    plan = eviction_plan.build_plan(bus.cache, *find_running_pod(bus.cache, "web"), ())
+    text = "\n".join(eviction_plan.format_plan(plan))
+    assert "1.  acme.io/copy " in text
+    assert "2.  acme.io/drain                       20000     a native request" in text
+    assert "If no responder starts, the stop begins after 40m." in text
+
+
 def test_stop_is_immediate_without_responders() -> None:
     bus = FakeBus()
     bus.observe(pod("web"))
