@@ -5959,8 +5959,9 @@ components:
           pattern: ^[^$/+#\s\u0000-\u001f\u007f-\u009f][^/+#\s\u0000-\u001f\u007f-\u009f]*$
           type: string
         uid:
-          description: Differs for each run of the workload. Every action checks it.
-          pattern: ^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$
+          description: A UUID that differs for each run of the workload, and that
+            every action checks. It is `unattributed` for `host/unattributed`, which
+            stands for growth that no workload explains.
           type: string
       required:
       - namespace
@@ -10874,8 +10875,9 @@ components:
           pattern: ^[^$/+#\s\u0000-\u001f\u007f-\u009f][^/+#\s\u0000-\u001f\u007f-\u009f]*$
           type: string
         uid:
-          description: Differs for each run of the workload. Every action checks it.
-          pattern: ^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$
+          description: A UUID that differs for each run of the workload, and that
+            every action checks. It is `unattributed` for `host/unattributed`, which
+            stands for growth that no workload explains.
           type: string
       required:
       - namespace

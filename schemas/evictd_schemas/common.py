@@ -87,8 +87,10 @@ class PodReference(Struct, frozen=True, kw_only=True, rename="camel"):
     """The workload's group, such as its Compose project."""
     name: Segment
     """Unique within the namespace, and the same after a restart. History is tracked by it."""
-    uid: Uid
-    """Differs for each run of the workload. Every action checks it."""
+    uid: str
+    """A UUID that differs for each run of the workload, and that every action checks. It is
+    `unattributed` for `host/unattributed`, which stands for growth that no workload explains.
+    """
 
 
 class ObjectReference(Struct, frozen=True, kw_only=True, rename="camel"):

@@ -18,12 +18,16 @@ from tests.unit.schemas.shipped import (
     load_schema,
 )
 
+from evictd.core.workloads.pods import pod_reference
 from evictd.messages.events import emit
 from evictd.messages.validation.decoding import decode
+from evictd.rules.host.warnings.forecast.disk_outcomes import UNATTRIBUTED
 from evictd_schemas import Event, Eviction, Observation, PodReference, topics
 from evictd_schemas.events import read_data
 from evictd_schemas.events.definition import DEFINITIONS, UnknownEvent
 from evictd_schemas.events.evictions import Evicted, EvictionFailed
+from evictd_schemas.events.warnings import DiskFilling
+from evictd_schemas.values.decision import Boundary, Outcome
 from evictd_schemas.values.eviction import ConditionReason, ResponderState
 from evictd_schemas.values.pressure import NodeConditionReason
 from lab.paths import ROOT
@@ -179,6 +183,14 @@ def test_failure_of_a_request_lacks_the_fields_of_an_eviction():
     event = build_event(EvictionFailed(requester="acme.io/mover", cause=ConditionReason.EXPIRED))
 
     assert "eviction" not in event["data"]
+    assert list_errors(EVICTED_TOPIC, event) == []
+
+
+def test_growth_that_no_workload_explains_is_valid():
+    event = build_event(
+        DiskFilling(pod=pod_reference(UNATTRIBUTED), boundary=Boundary.FULL, outcome=Outcome.NONE)
+    )
+
     assert list_errors(EVICTED_TOPIC, event) == []
 
 
