@@ -1,13 +1,17 @@
-"""Serve `/metrics`."""
+"""Serve `/metrics` in the Prometheus text format.
+
+prometheus_client takes 2 MiB, and builds an object for every series, so that it needs seconds to
+encode those of a thousand nodes.
+"""
 
 import asyncio
+import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable
 from functools import lru_cache
 from itertools import chain
 
 from aiohttp import web
-from prometheus_client import CollectorRegistry, Gauge, Histogram, generate_latest
 
 from evictd.client import Change
 from evictd.interfaces.gateway.metrics.counters import COUNTERS, EventCounts, ReactionTimer
@@ -17,6 +21,14 @@ from evictd.interfaces.gateway.state import GatewayState
 from evictd_schemas import Decision, Event
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+CONNECTED_HELP = "Whether the gateway is connected to the broker."
+REACTION_HELP = (
+    "Time from the sample that triggered an eviction to its first responder's activation."
+)
+REACTION_BUCKET_SECONDS = (
+    *(0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75),
+    *(1.0, 2.5, 5.0, 7.5, 10.0, math.inf),
+)
 
 
 class Metrics:
@@ -26,17 +38,9 @@ class Metrics:
         self._state = state
         self._counts = defaultdict[str, EventCounts](EventCounts)
         self._timers = defaultdict[str, ReactionTimer](ReactionTimer)
-        self._registry = CollectorRegistry()
-        Gauge(
-            "evictd_broker_connected",
-            "Whether the gateway is connected to the broker.",
-            registry=self._registry,
-        ).set_function(lambda: state.is_ready)
-        self._reaction = Histogram(
-            "evictd_reaction_seconds",
-            "Time from the sample that triggered an eviction to its first responder's activation.",
-            registry=self._registry,
-        )
+        self._reaction_counts = dict.fromkeys(REACTION_BUCKET_SECONDS, 0)
+        """By upper bound, the number of reactions that took no longer."""
+        self._reaction_seconds = 0.0
         self._scraping = asyncio.Lock()  # bounds the memory for encoding
         self.route = Route("GET", "/metrics", self.get_metrics, "text/plain")
         state.subscribe(self._handle_change)
@@ -44,17 +48,13 @@ class Metrics:
     async def get_metrics(self, _call: Call) -> web.Response:
         """Return metrics in the Prometheus text format."""
         async with self._scraping:
-            body = _iterate([*await self._encode_nodes(), generate_latest(self._registry)])
+            body = _iterate([*await self._encode_nodes(), self._encode_own()])
         return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE})
 
     async def _encode_nodes(self) -> Iterable[bytearray]:
-        """Return the text of each per-node metric.
-
-        prometheus_client would build an object for every series, and then take seconds to encode
-        those of a thousand nodes.
-        """
+        """Return the text of each per-node metric."""
         metrics = {
-            name: bytearray(f"# HELP evictd_{name} {text}\n# TYPE evictd_{name} {kind}\n".encode())
+            name: bytearray(_format_header(name, kind, text).encode())
             for kind, descriptions in (("gauge", GAUGES), ("counter", COUNTERS))
             for name, text in descriptions.items()
         }
@@ -66,6 +66,26 @@ class Metrics:
                 metrics[name] += f"{before}{node_label}{after} {float(value)}\n".encode()
         return metrics.values()
 
+    def _encode_own(self) -> bytes:
+        """Return the text of the metrics that belong to no node."""
+        counts = {
+            str(bound).replace("inf", "+Inf"): n for bound, n in self._reaction_counts.items()
+        }
+        lines = (
+            _format_header("broker_connected", "gauge", CONNECTED_HELP),
+            f"evictd_broker_connected {float(self._state.is_ready)}\n",
+            _format_header("reaction_seconds", "histogram", REACTION_HELP),
+            *(f'evictd_reaction_seconds_bucket{{le="{le}"}} {n}.0\n' for le, n in counts.items()),
+            f"evictd_reaction_seconds_count {counts['+Inf']}.0\n",
+            f"evictd_reaction_seconds_sum {self._reaction_seconds}\n",
+        )
+        return "".join(lines).encode()
+
+    def _count_reaction(self, seconds: float) -> None:
+        self._reaction_seconds += seconds
+        for bound in self._reaction_counts:
+            self._reaction_counts[bound] += seconds <= bound
+
     def _handle_change(self, change: Change) -> None:
         node, message = change.parsed_topic.node, change.found and change.found.message
         if node not in self._state.nodes:
@@ -75,13 +95,17 @@ class Metrics:
             if isinstance(message, Event):
                 self._counts[node].add(message)
             if (seconds := self._timers[node].add(message)) is not None:
-                self._reaction.observe(seconds)
+                self._count_reaction(seconds)
 
 
 async def _iterate(parts: Iterable[bytes | bytearray]) -> AsyncIterator[bytes]:
     """Let aiohttp send the parts one by one, which avoids copies of the whole response."""
     for part in parts:
         yield bytes(part)
+
+
+def _format_header(name: str, kind: str, description: str) -> str:
+    return f"# HELP evictd_{name} {description}\n# TYPE evictd_{name} {kind}\n"
 
 
 @lru_cache(1024)
