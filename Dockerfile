@@ -15,13 +15,14 @@ RUN python3 -c 'import tomllib; project = tomllib.load(open("pyproject.toml", "r
  && if ! "$@" --only-binary :all:; then \
       apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev && "$@"; \
     fi
-COPY deploy/container/compile_libraries.py ./
-RUN python3 compile_libraries.py /opt/evictd/lib/python3*/site-packages
+COPY deploy/container/compile_bytecode.py ./
+RUN python3 compile_bytecode.py /opt/evictd/lib/python3*/site-packages
 COPY README.md ./
 COPY services services
 COPY schemas schemas
 COPY examples/messages examples/messages
-RUN /opt/evictd/bin/pip install --no-cache-dir --constraint constraints.txt '.[notifications,kubernetes]'
+RUN /opt/evictd/bin/pip install --no-cache-dir --no-compile --constraint constraints.txt '.[notifications,kubernetes]' \
+ && python3 compile_bytecode.py /opt/evictd/lib/python3*/site-packages
 COPY deploy/container scripts
 RUN install --mode 0644 scripts/* /opt/evictd/ \
  && install -D --mode 0755 scripts/evictd.sh /opt/evictd/wrapper/evictd
@@ -44,8 +45,8 @@ RUN useradd --uid 10001 --gid 0 --no-create-home --home-dir /var/lib/evictd --sh
  && install -d --owner 10001 --group 0 --mode 0777 /run/node \
  && install -d /etc/evictd \
  && find / -xdev -type f -perm /6000 -exec chmod a-s {} +
-COPY deploy/container/compile_libraries.py /opt/evictd/
-RUN python3 /opt/evictd/compile_libraries.py "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
+COPY deploy/container/compile_bytecode.py /opt/evictd/
+RUN python3 /opt/evictd/compile_bytecode.py "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 COPY --from=build /opt/evictd /opt/evictd
 # RUNTIME_DIRECTORY holds the liveness files that `evictd health` reads. Everything else is read-only.
 # Under Compose, workers that may not read a private configuration file use EVICTD_CONFIG_COPY.

@@ -11,10 +11,23 @@ import yaml
 from evictd.interfaces.cli.health import HEARTBEAT_TIMEOUT_SECONDS
 
 SCRIPTS = Path(__file__).parents[2] / "deploy/container"
-LIBRARY = '''"""Module."""
-def check(value):
+MODULE = '''
+"""Module."""
+from functools import singledispatch
+
+class Message:
+    """Class."""
+    size: int
+
+def check(value: bool) -> None:
     """Function."""
     assert value, "assertion"
+
+@singledispatch
+def name(value): ...
+
+@name.register
+def _(value: int): return "integer"
 '''
 
 
@@ -111,15 +124,19 @@ def test_health_check_fails_for_a_damaged_file(tmp_path: Path, content: str) -> 
 
 
 @pytest.mark.parametrize(
-    ("package", "docstrings"), [("library", ""), ("evictd", "Module.Function.")]
+    ("package", "docstrings"),
+    [("library", ""), ("evictd/core", "Class."), ("evictd/interfaces/cli", "Class.Function.")],
 )
-def test_only_libraries_lose_their_docstrings(
-    tmp_path: Path, package: str, docstrings: str
-) -> None:
-    (tmp_path / package).mkdir()
-    (tmp_path / package / "module.py").write_text(LIBRARY)
-    subprocess.run([sys.executable, SCRIPTS / "compile_libraries.py", tmp_path], check=True)
-    program = "import module; print(module.__doc__ + module.check.__doc__); module.check(False)"
+def test_bytecode_keeps_only_what_a_program_reads(tmp_path, package, docstrings):
+    (tmp_path / package).mkdir(parents=True)
+    (tmp_path / package / "module.py").write_text(MODULE)
+    subprocess.run([sys.executable, SCRIPTS / "compile_bytecode.py", tmp_path], check=True)
+    program = """
+from module import Message, check, name
+print(Message.__doc__ + check.__doc__)
+assert (Message.__annotations__, check.__annotate__, name(1)) == ({"size": int}, None, "integer")
+check(False)
+"""
     result = subprocess.run(
         [sys.executable, "-E", "-c", program],
         cwd=tmp_path / package,
