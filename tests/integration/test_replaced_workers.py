@@ -162,6 +162,25 @@ def test_example_evictor_takes_over_a_demo_node_and_hands_it_back(tmp_path: Path
         assert list_notices(deployment, DEMO) == []
 
 
+def test_killed_evictor_leaves_nothing_that_misleads_the_status(
+    tmp_path: Path, broker: Any, act_settings: Callable[[], dict[str, Any]]
+) -> None:
+    deployment = Deployment(directory=tmp_path, settings=act_settings(), broker=broker.url)
+    with deployment.running("up"):
+        deployment.call("wait")
+        until("it has a liveness file", (tmp_path / "run/evictor.alive").exists)
+        epoch = deployment.status("up")["epoch"]
+        deployment.kill("up")
+
+        deployment.without = ("evictor",)
+        deployment.start("up")
+        deployment.await_ready("up", after_epoch=epoch)
+        announce(deployment, LOCAL_NODE, "evictor")
+        until("the node is healthy", lambda: deployment.ends("status", "--check").returncode == 0)
+        assert deployment.subscriber.latest(f"{deployment.root}/decision")["epoch"] == epoch
+        assert deployment.call("status").stderr == ""
+
+
 def test_newer_example_evictor_ends_the_older_one(tmp_path: Path) -> None:
     deployment = Deployment(directory=tmp_path, settings=settings())
     with (

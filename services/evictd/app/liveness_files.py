@@ -6,6 +6,7 @@ A worker regularly rewrites `WORKER.alive`, and keeps `WORKER.lock` locked while
 
 import fcntl
 import os
+from contextlib import suppress
 from pathlib import Path
 
 from evictd.core.errors import HostError
@@ -29,6 +30,13 @@ def has_exited(liveness_file: Path) -> bool:
             return os.fstat(lock.fileno()).st_nlink > 0
     except OSError:
         return False
+
+
+def forget_exit(worker: str) -> None:
+    """Delete the liveness file that a killed worker has left, since it is not coming back."""
+    for file in filter(has_exited, liveness_files(worker)):
+        with suppress(OSError):
+            file.unlink()
 
 
 def read_reason(liveness_file: Path, state: str) -> str | None:

@@ -115,6 +115,11 @@ class Cache:
         """The topic filter that matches all messages of the selected nodes."""
         return (f"{topics.ROOT}/{self._node}/#",)
 
+    def __contains__(self, topic: str) -> bool:
+        """Return whether a topic has a valid message, even one that `get` withholds as outdated."""
+        parsed_topic = topics.parse(topic)
+        return parsed_topic is not None and topic in self._nodes.get(parsed_topic.node, {})
+
     async def complete(self) -> None:
         """Wait until all retained messages have been received."""
         await self._complete.wait()

@@ -141,8 +141,9 @@ async def warn_about_dropped_messages(cache: Cache, address: Address, scope: str
 
     # Filter the extra messages through a cache, so that invalid ones do not count as dropped.
     dropped = Cache(Router())
-    for topic in router.retained.keys() - {entry.topic for entry in _list_node_state(cache)}:
-        dropped.deliver(Delivery(topic=topic, payload=router.retained[topic]))
+    for topic, payload in router.retained.items():
+        if topic not in cache:
+            dropped.deliver(Delivery(topic=topic, payload=payload))
     if count := len({entry.parsed_topic.node for entry in _list_node_state(dropped)}):
         cache.authoritative = False
         print_notice(

@@ -16,6 +16,7 @@ from evictd.app.credentials import (
     topic_responders,
     worker_address,
 )
+from evictd.app.liveness_files import forget_exit
 from evictd.app.next_steps import NextSteps, list_steps
 from evictd.bus.broker import OwnedBroker
 from evictd.config import Loaded, is_owned, owned_port
@@ -95,6 +96,8 @@ def up_command(
     application = with_gateway(build_application(config.configuration, startup, roles))
     if Role.COLLECTOR in roles:
         call_in_child_process(partial(_check_host, config, application.node))
+    for worker in without:
+        forget_exit(worker)
     save_config_path(ensure_state_directory(config.configuration), file)
     if not is_startup_quiet():
         _log_mode(application)
