@@ -208,7 +208,10 @@ def _complete_property(cls: type[Struct], field: FieldInfo, schema: Schema) -> S
 
 
 def _list_values(schema: Schema, enum_name: str) -> Schema:
-    """Return a string field's schema, limited to the values of an enum and its own default."""
+    """Return a field's schema, limited to the values of an enum and its own default."""
+    if schema.get("type") == "array":
+        return schema | {"items": refer_to(enum_name)}
+
     choices = [refer_to(enum_name)]
     if schema.get("default") == "":
         choices.append({"const": ""})

@@ -11,6 +11,13 @@ from aiohttp import web
 
 from evictd.interfaces.gateway.models import Error
 from evictd.interfaces.gateway.routing import JSON, Access, Call, Route
+from evictd.system.concurrency import in_thread
+lazy from evictd_schemas.export.definitions import (
+    REFERENCE_PREFIX,
+    build_definitions,
+    refer_to,
+    walk,
+)
 
 SECURITY: Mapping[Access, list[dict[str, list[str]]]] = {
     Access.PUBLIC: [],
@@ -25,7 +32,7 @@ def build_openapi_route(routes: Sequence[Route]) -> Route:
     encode = cache(lambda: msgspec.json.encode(build_document(routes)))
 
     async def get_document(_call: Call) -> web.Response:
-        return web.Response(body=encode(), content_type=JSON)
+        return web.Response(body=await in_thread(encode), content_type=JSON)
 
     return Route("GET", "/openapi.json", get_document, JSON)
 
@@ -33,28 +40,28 @@ def build_openapi_route(routes: Sequence[Route]) -> Route:
 def build_document(routes: Sequence[Route]) -> dict[str, Any]:
     declared = (kind for route in routes for kind in (route.response, route.body))
     kinds = [Error, *(kind for kind in declared if isinstance(kind, type))]
-    references, schemas = msgspec.json.schema_components(
-        kinds, ref_template="#/components/schemas/{name}"
-    )
-    contents = {
-        kind: {JSON: {"schema": schema}} for kind, schema in zip(kinds, references, strict=True)
-    }
+    contents = {kind: {JSON: {"schema": refer_to(kind.__name__)}} for kind in kinds}
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
         paths.setdefault(route.path, {})[route.method.lower()] = _describe(route, contents)
-    return {
+
+    document = {
         "openapi": "3.1.0",
         "info": {
             "title": "evictd",
             "version": "v1",
-            "description": "Writes need the token. So do reads from beyond the host's loopback.",
+            "description": "Every call but the health checks needs the token.",
         },
         "paths": paths,
         "components": {
-            "schemas": schemas,
+            "schemas": build_definitions(kinds),
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
         },
     }
+    for part in walk(document):
+        if "$ref" in part:
+            part["$ref"] = part["$ref"].replace(REFERENCE_PREFIX, "#/components/schemas/")
+    return document
 
 
 def _describe(route: Route, contents: Mapping[Any, object]) -> dict[str, Any]:
