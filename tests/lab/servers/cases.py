@@ -77,7 +77,12 @@ WORKER_POOLS = {
     "gunicorn-beside-tail": replace(GUNICORN, command=in_background(GUNICORN.command)),
     "gunicorn-of-one": replace(GUNICORN, command="gunicorn web:wsgi"),
     "ffmpeg": replace(GUNICORN, fault=f"{GET}/convert", ends="ffmpeg"),
-    "nginx": Case(command="nginx -c /programs/nginx.conf", user="root", ends="nginx"),
+    "nginx": Case(
+        command="nginx -c /programs/nginx.conf",
+        user="root",
+        entry={"priority": "normal"},  # `init` would protect it as a proxy.
+        ends="nginx",
+    ),
     "parent-exits": Case(
         command="python3 -m web",
         restart_policy="no",

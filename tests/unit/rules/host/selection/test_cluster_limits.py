@@ -1,7 +1,7 @@
 """On a real cluster, evictd leaves to the kubelet what an early eviction would only make worse."""
 
 import pytest
-from tests.unit.rules.host.selection.test_coverage import breach, create_harness
+from tests.unit.workers.evictor.harnesses.cluster_node import breach, create_harness
 from tests.unit.workers.evictor.harnesses.evictor import NODE, EvictorHarness
 
 from evictd.config import load_text, rules_of

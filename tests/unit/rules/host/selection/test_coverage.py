@@ -1,13 +1,11 @@
 """Victim selection with the defaults for Kubernetes, where an eviction must be able to help."""
 
-from typing import Any
-
 import pytest
 from msgspec import structs
-from tests.unit.workers.evictor.harnesses.evictor import NODE, EvictorHarness, StepResult, amount
+from tests.unit.workers.evictor.harnesses.cluster_node import breach, create_harness
+from tests.unit.workers.evictor.harnesses.evictor import EvictorHarness, amount
 from tests.unit.workers.responder.policy.driver import eviction
 
-from evictd.config import load_text, rules_of
 from evictd.rules.eviction_manager.inputs import EvictionUpdate
 from evictd.rules.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd_schemas import (
@@ -19,23 +17,6 @@ from evictd_schemas import (
     Target,
 )
 from evictd_schemas.values.eviction import DEFAULT_RESPONDER
-
-SETTINGS = """
-mode: act
-sources: {runtimes: {kubernetes: {enabled: true}}}
-evictionSoft: {memory.available: 1000Mi, pid.available: "1000"}
-evictionSoftGracePeriod: {memory.available: 1s, pid.available: 1s}
-"""
-
-
-def create_harness(settings: str = "") -> EvictorHarness:
-    return EvictorHarness(rules_of(load_text(SETTINGS + settings, "test").configuration, NODE))
-
-
-def breach(harness: EvictorHarness, memory: str = "710Mi", **fields: Any) -> StepResult:
-    """Keep the threshold met for its grace period; by default, 290Mi are missing."""
-    harness.observe(memory, **fields)
-    return harness.observe(memory, **fields)
 
 
 def block(harness: EvictorHarness, name: str) -> None:
