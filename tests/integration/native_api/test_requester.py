@@ -65,6 +65,9 @@ def test_deadline_evicts_directly_without_canceling_the_responder(node: Node) ->
         node.server.available_bytes = LOW_BYTES
         node.wait_for_state(FIRST, DRAIN, "Active")
         node.wait_for_termination(pod)
+        assert node.list_intents() == ["Eviction"]
+        # Once evictd has seen the pod terminate, even its shutdown leaves the request.
+        node.wait_for_output("deletionTime", "get", "workloads", "-ojson")
     assert node.list_direct_evictions() == [201]
     assert node.list_intents() == ["Eviction"]
 
@@ -145,7 +148,8 @@ def test_command_withdraws_the_requests_of_all_nodes(node: Node) -> None:
 def test_only_other_responders_of_a_real_soft_eviction_need_a_request(node: Node) -> None:
     hard, own = node.create_pod(DRAIN), node.create_pod(BACKUP, name="db")
     saved = node.directory / "saved"
-    with node.started(responders=[{"name": BACKUP, "command": ["touch", str(saved)]}]):
+    hook = {"name": BACKUP, "command": ["touch", str(saved)]}
+    with node.started(responders=[hook], hardRequesters=["evictd.io/cli"]):
         node.workers.call("request", "shop/web", "--dry-run")
         node.wait_for_output("would have stopped shop/web", *SHOW_EVICTIONS)
         node.workers.call("request", "shop/web", "--type=Hard")
