@@ -1,1 +1,1 @@
-"""Score eviction policies on seeded incidents. See docs/benchmarks/incident-benchmark.md."""
+"""Score eviction policies on seeded incidents. See benchmarks/incident-benchmark.md."""

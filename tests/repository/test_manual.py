@@ -21,6 +21,7 @@ FILES = sorted(
     (
         *ROOT.glob("*.md"),
         *ROOT.glob("schemas/*.md"),
+        *ROOT.glob("benchmarks/*.md"),
         *ROOT.glob("examples/*/*.md"),
         *MANUAL.rglob("*.md"),
     )

@@ -3,7 +3,7 @@
 A workload is *starved* if it keeps waiting for pages that were pushed out of memory. The kernel
 counts file cache as available, and takes it from a database for any workload that grows. The
 database then spends its time reading the same pages again. No figure of the whole host shows that.
-docs/benchmarks/thrashing-benchmark.md has the measurements behind these constants.
+benchmarks/thrashing-benchmark.md has the measurements behind these constants.
 """
 
 from collections.abc import Iterable
