@@ -21,8 +21,8 @@ nav:
   - Getting started:
       - Quick start: getting-started/quick-start.md
       - How eviction works: getting-started/how-eviction-works.md
-      - Eviction requests: getting-started/eviction-requests.md
       - Protect your first host: operating/protect-your-first-host.md
+      - Eviction requests: getting-started/eviction-requests.md
       - Common configurations: getting-started/common-configurations.md
       - Troubleshooting: operating/troubleshooting.md
   - Guides:
@@ -61,10 +61,8 @@ nav:
       - Last resort: concepts/last-resort.md
       - Restores: operating/restores.md
       - Disk pressure: operating/disk-pressure.md
-      - Disks: concepts/disks.md
       - Runtimes: concepts/runtimes.md
       - Kubelet compatibility: concepts/kubelet-compatibility.md
-      - Decision details: reference/decision-details.md
   - Reference for interfaces:
       - Configuration: configuration.md
       - Commands: reference/commands.md

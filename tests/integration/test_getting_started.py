@@ -58,8 +58,9 @@ def test_quick_start_shows_the_real_ranking(deployment: Deployment, terminal: Te
 
 def test_request_waits_for_its_responders(deployment: Deployment, terminal: Terminal) -> None:
     blocks = read_blocks("eviction-requests.md", "# Eviction requests", "## The protocol")
-    publish, request, shown_progress, respond, get, shown_result = blocks
+    connect, publish, request, shown_progress, respond, get, shown_result = blocks
 
+    assert "Saved the broker" in terminal.run(connect)
     terminal.run(publish)
     until("the pod is known", lambda: deployment.subscriber.latest("evictd/v1/demo-2/decision"))
     assert normalize(terminal.run(request)) == normalize(shown_progress)

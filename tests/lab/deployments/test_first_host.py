@@ -23,7 +23,10 @@ from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(900, func_only=True)
 
-GUIDE = (ROOT / "docs/operating/protect-your-first-host.md").read_text()
+PAGE = (ROOT / "docs/operating/protect-your-first-host.md").read_text()
+BACKUP = (ROOT / "docs/reference/operations.md").read_text().split("\n## Back up")[1]
+GUIDE = PAGE.replace("\n## Uninstall", BACKUP.partition("\n## ")[0] + "\n## Uninstall")
+"""The page, with the backup steps in the place where it links to them."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -14,6 +14,7 @@ from lab.paths import ROOT
 pytestmark = pytest.mark.timeout(900, func_only=True)
 
 GUIDE = "docs/operating/protect-your-first-host.md"
+BACKUP = "docs/reference/operations.md"
 
 
 def find_block(page: str, containing: str) -> str:
@@ -50,9 +51,9 @@ def test_single_container_is_saved_restored_and_removed(operator: Operator) -> N
     paste(operator, "./install && ./install --act")
     operator.stop_worker()
     state, archive = operator.describe_state(), operator.home / "evictd-state.tar.gz"
-    paste(operator, find_block(GUIDE, ">~/evictd-state"))
+    paste(operator, find_block(BACKUP, ">~/evictd-state"))
     assert archive.stat().st_mode & 0o777 == 0o600
-    saved, restore = archive.read_bytes(), find_block(GUIDE, "<~/evictd-state")
+    saved, restore = archive.read_bytes(), find_block(BACKUP, "<~/evictd-state")
     operator.run("sudo docker exec evictd touch /var/lib/evictd/newer")
 
     for content in (b"", saved[:-100], saved):

@@ -4,7 +4,6 @@ A *consumer* is a workload, a host process, or the usage outside all workloads. 
 the host is not under pressure. The *baseline* is a peak that the consumer reaches every day, so
 garbage collection, a daily cycle and a nightly job are not growth. Growth that came quickly and
 then fitted for long is *settled*, like a model that was loaded this morning.
-docs/reference/decision-details.md has examples.
 """
 
 from bisect import bisect_left, bisect_right

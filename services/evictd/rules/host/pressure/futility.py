@@ -125,7 +125,8 @@ def _find_fate(
         return Fate.KILLED if pod else Fate.ENDED
 
     is_evicted = any(relief.pod.uid == entry.pod.uid for relief in state.victims.reliefs)
-    # A finished job, a restart and a deployment say nothing against the stop.
+    # A finished job, a restart and a deployment say nothing against the stop. Nor does the exit of
+    # a plain cgroup or a host process, whose reason is not visible.
     has_crashed = any(p.follows_crash and beneficiary_key(p) == key for p in context.active_pods)
     return Fate.ENDED if pod is None and (is_evicted or has_crashed) else None
 

@@ -2,7 +2,8 @@
 
 A dependency is *declared* by a setting, or *optional* if it is only inferred from Compose's
 `depends_on`. Only a declared dependency that evictd has stopped keeps the workload waiting without
-a limit. A *blocker* is one reason not to start yet.
+a limit. A dependency on a service is met by one ready replica, unless the dependent shares the
+namespace of a particular one. A *blocker* is one reason not to start yet.
 """
 
 from collections.abc import Iterator
