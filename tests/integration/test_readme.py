@@ -60,7 +60,7 @@ def run(deployment: Deployment, command: str) -> str:
 def test_readme_is_short_and_puts_the_main_use_first() -> None:
     assert len(re.sub(r"```.*?```", "", README, flags=re.DOTALL).split()) <= 900
     assert README.split("\n\n")[2].startswith("```sh\ndocker compose up")
-    order = ("./test", "./pub -t", "](schemas/)", "./install", "5% of memory", "earlyoom")
+    order = ("./test", "./pub -t", "](schemas/README.md)", "./install", "5% of memory", "earlyoom")
     assert sorted(order, key=README.index) == list(order)
 
 
