@@ -55,6 +55,12 @@ def test_links_resolve(file: Path) -> None:
     ]
 
 
+@pytest.mark.parametrize("file", FILES, ids=lambda file: str(file.relative_to(ROOT)))
+def test_blank_line_ends_each_table(file: Path) -> None:
+    """Otherwise the text after a table becomes one of its rows."""
+    assert re.findall(r"^\|.*\n([^|\n].*)", read_prose(file), re.MULTILINE) == []
+
+
 def test_paths_and_anchors_cited_outside_the_manual_exist() -> None:
     directories = (
         "services",
