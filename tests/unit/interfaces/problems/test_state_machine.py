@@ -356,7 +356,7 @@ FAULTS = {
     ),
     "a stop of the cause counts as one of the project": (
         restore_waits,
-        "_was_room_made",
+        "_is_only_cause_stopped",
         lambda *_: False,
         "not restored: media/site|missing.*media/site",
     ),
