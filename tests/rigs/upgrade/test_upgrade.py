@@ -23,7 +23,7 @@ from lab.paths import ROOT
 
 pytestmark = pytest.mark.timeout(1800)
 
-RELEASES = ("0193d455", "758996d6")
+RELEASES = ("758996d6", "8e86fd39")
 COMMENT = "# written by the operator"
 LEAK = "import time; held = b'x' * (500 << 20); time.sleep(600)"
 
