@@ -39,13 +39,15 @@ def build_openapi_route(routes: Sequence[Route]) -> Route:
 
 def build_document(routes: Sequence[Route]) -> dict[str, Any]:
     declared = (kind for route in routes for kind in (route.response, route.body))
-    kinds = [Error, *(kind for kind in declared if isinstance(kind, type))]
-    contents = {kind: {JSON: {"schema": refer_to(kind.__name__)}} for kind in kinds}
+    kinds: list[type] = [Error, *(kind for kind in declared if isinstance(kind, type))]
+    contents: dict[Any, object] = {
+        kind: {JSON: {"schema": refer_to(kind.__name__)}} for kind in kinds
+    }
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
         paths.setdefault(route.path, {})[route.method.lower()] = _describe(route, contents)
 
-    document = {
+    document: dict[str, Any] = {
         "openapi": "3.1.0",
         "info": {
             "title": "evictd",
