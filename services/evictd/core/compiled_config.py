@@ -309,6 +309,7 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     - `holds`: the operator's commands that pause a demo node's evictions. The simulated responder
       obeys them.
     - `has_responder`: false while no worker is connected that would stop a workload on the node.
+    - `has_restores`: false while a custom evictor or responder worker serves the node.
     - `pod_list`: None until the node has been observed.
     """
 
@@ -325,4 +326,5 @@ class ControllerRules(Struct, frozen=True, kw_only=True):
     simulated: bool = False
     holds: tuple[OperatorCommand, ...] = ()
     has_responder: bool = True
+    has_restores: bool = True
     pod_list: PodList | None = None

@@ -11,6 +11,7 @@ whether and when the workload starts again.
 """
 
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from evictd.core import structs
 from evictd.core.compiled_config import ControllerRules
@@ -133,7 +134,7 @@ def effects_of_change(
         if _has_eviction_intent(tracked) and tracked.status.uid not in already_requested:
             yield _requested_event(rules, tracked, now)
 
-    yield from _eviction_effects(rules, old, new, now, outlook or add_outlook)
+    yield from _eviction_effects(rules, old, new, now, outlook or partial(add_outlook, rules))
     yield from _request_effects(rules, old, new, now)
     if new.run.stale is not None and new.run.stale != old.run.stale:
         yield from _stale_events(rules, new, now)
@@ -440,7 +441,9 @@ def _build_evicted(eviction: Eviction, target: TargetState) -> Evicted:
     )
 
 
-def add_outlook(event: Evicted, eviction: Eviction, target: TargetState) -> Evicted:
+def add_outlook(
+    rules: ControllerRules, event: Evicted, eviction: Eviction, target: TargetState
+) -> Evicted:
     """Say in the event whether and when the workload is started again."""
     workload = target.departed or target.pod
     if workload is None or event.restarting:
@@ -450,7 +453,7 @@ def add_outlook(event: Evicted, eviction: Eviction, target: TargetState) -> Evic
     restore, text = describe_outlook(
         workload,
         reason,
-        is_stopped_by_evictd=_was_stopped_by_evictd(eviction, workload),
+        is_stopped_by_evictd=rules.has_restores and _was_stopped_by_evictd(eviction, workload),
         own_exit=_describe_own_exit(eviction, workload, target.pod),
     )
     text = text[:EXPLANATION_LENGTH_MAX]

@@ -543,6 +543,7 @@ class Controller:
             era=self._boot_id or f"epoch {self._context.epoch.epoch}",
             silence_from_boot_seconds=self._enforce_deadlines_from,
             has_responder=self._has_responder(node),
+            has_restores=self._responders.has_restores(node),
             pod_list=self._router.observations.pod_list(node),
         )
 

@@ -484,6 +484,20 @@ async def test_evicted_event_says_what_follows_a_kill_by_the_kernel(
     )
 
 
+@pytest.mark.parametrize("worker", ["evictor", "responder"])
+@pytest.mark.parametrize(("status", "restore"), [("ready", "external"), ("lost", "auto")])
+async def test_no_restore_is_promised_while_a_custom_worker_is_connected(
+    harness, *, worker, status, restore
+):
+    await harness.begin()
+    topic = f"evictd/v1/edge/workers/{worker}"
+    await harness.publish(topic, {"worker": worker, "status": "ready"})
+    await harness.publish(topic, {"worker": worker, "status": status})
+    await harness.request(reason=MEMORY)
+    await harness.report(completionTime=harness.time(), targetGone=True)
+    assert harness.event("Evicted")["data"]["restore"] == restore
+
+
 async def test_no_restore_is_promised_for_a_workload_that_is_back_before_the_report(harness):
     await harness.begin()
     await harness.request(reason=MEMORY)
