@@ -88,7 +88,8 @@ def _filter_online(workers: Iterable[WorkerStatus]) -> tuple[WorkerStatus, ...]:
 def _list_missing_roles(cache: Cache, node: str) -> list[Role]:
     """Return the roles that a node needs, but that have never connected.
 
-    A node without an evaluator leaves its decisions to another node, and needs only a responder.
+    If this broker knows no evaluator for a node, its decisions are made elsewhere, and it needs
+    only a responder.
     """
     own = list_protecting_workers(cache, node)
     names = {status.worker for status in own}
@@ -96,9 +97,9 @@ def _list_missing_roles(cache: Cache, node: str) -> list[Role]:
     if is_demo or names.isdisjoint((topics.ALL, Role.COLLECTOR, Role.EVALUATOR)):
         return []
 
-    decides = not names.isdisjoint((topics.ALL, Role.EVALUATOR))
-    needed = REQUIRED_ROLES if decides else (Role.RESPONDER,)
     workers = list_workers_by_role(cache, node)
+    decides = topics.ALL in names or workers[Role.EVALUATOR]
+    needed = REQUIRED_ROLES if decides else (Role.RESPONDER,)
     return [role for role in needed if not workers[role]]
 
 
