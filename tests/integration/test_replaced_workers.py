@@ -31,6 +31,7 @@ __all__ = ["act_settings", "cgroups"]
 EXAMPLES = ROOT / "examples"
 GUIDE = (ROOT / "docs/guides/replacing-a-worker.md").read_text()
 CACHE_NODE = "cache-1"
+NO_RESTORE = "evictd does not start it again"
 
 
 @contextmanager
@@ -114,8 +115,8 @@ def test_example_evictor_stops_a_real_workload(
             assert "unknown, because a custom evictor chooses" in status
             assert "has a custom evictor" in deployment.call("rank").stderr
 
-            hold = deployment.ends("hold", "1h", "--include-hard", "--timeout", "1s")
-            assert "a custom evictor confirms no hold" in hold.stderr
+            hold = deployment.call("hold", "1h", "--include-hard").stdout
+            assert "a custom evictor does not answer holds, but the responder obeys them" in hold
             large.set_usage(600)
             evictions = f"{deployment.root}/evictions/"
             until("the stop is held", lambda: "held" in str(deployment.subscriber.below(evictions)))
@@ -126,8 +127,16 @@ def test_example_evictor_stops_a_real_workload(
             requests = f"{deployment.root}/evictionrequests/"
             until("the request is deleted", lambda: not deployment.subscriber.below(requests))
             (event,) = deployment.subscriber.events(LOCAL_NODE, "Evicted")
-            assert "it starts again" not in event["data"]["message"]
+            assert event["data"]["outlook"] == NO_RESTORE
             assert (large.is_running, small.is_running) == (False, True)
+
+            stopped = f"{deployment.root}/stopped/"
+            until("the stop is recorded", lambda: deployment.subscriber.below(stopped))
+            for verb in ("restore", "forget"):
+                result = deployment.ends(verb, "large")
+                assert result.returncode == 1
+                assert f"a custom evictor does not answer `evictd {verb}`" in result.stdout
+            assert not deployment.subscriber.below(f"{deployment.root}/wishes/")
 
         await_status(deployment, LOCAL_NODE, "evictor", "lost")
         assert "evictor" in {item["subject"] for item in read_status(deployment)["problems"]}
@@ -154,6 +163,11 @@ def test_example_evictor_takes_over_a_demo_node_and_hands_it_back(tmp_path: Path
             status = read_status(deployment, "--node", DEMO)
             assert (status["customWorkers"], status["servedBy"]) == (["evictor"], [LOCAL_NODE])
             assert status["signal"] is None, "the built-in evictor's last Decision is outdated"
+
+            hold = deployment.ends("hold", "1h", "--node", DEMO)
+            assert hold.returncode == 1
+            assert "no built-in responder is connected to obey it" in hold.stdout
+            deployment.call("hold", "--end")
             until("the request is deleted", lambda: not deployment.subscriber.below(requests))
 
         await_status(deployment, DEMO, "evictor", "lost")
@@ -212,6 +226,26 @@ def test_example_collector_deletes_the_largest_directory(tmp_path: Path) -> None
         assert await_victims(deployment, CACHE_NODE, 1) == ["large"]
         assert [path.name for path in root.iterdir()] == ["small"]
         assert list_notices(deployment, CACHE_NODE) == []
+
+        (event,) = deployment.subscriber.events(CACHE_NODE, "Evicted")
+        assert event["data"]["outlook"] == NO_RESTORE
+        restore = deployment.ends("restore", "large", "--node", CACHE_NODE)
+        assert "has a custom responder, so evictd cannot restore anything" in restore.stderr
+
+
+def test_served_node_reports_that_it_has_no_evictor(tmp_path: Path) -> None:
+    deployment = Deployment(
+        directory=tmp_path, settings=read_cache_settings(), without=("evictor",)
+    )
+    with deployment.running("up"), run_example(deployment, "collector", "operator", CACHE_NODE):
+        await_status(deployment, CACHE_NODE, "responder", "ready")
+        until("it is evaluated", lambda: deployment.subscriber.latest(pressure_of(CACHE_NODE)))
+        problems = read_status(deployment, "--node", CACHE_NODE)["problems"]
+        assert [item["subject"] for item in problems] == ["evictor"]
+
+        announce(deployment, CACHE_NODE, "evictor")
+        await_status(deployment, CACHE_NODE, "evictor", "ready")
+        deployment.call("status", "--check", "--node", CACHE_NODE)
 
 
 def test_eviction_says_that_its_node_has_no_responder(tmp_path: Path) -> None:

@@ -184,8 +184,6 @@ async def _publish_hold(
     reply = await send_command(cache, command, seconds, print_notice)
     if reply is None:
         problem = explain_unresponsive(cache, node, Role.EVICTOR, utc_now())
-        if cache.find_custom_worker(node, Role.EVICTOR):
-            problem = "a custom evictor confirms no hold"
         cause = f" ({problem})" if problem else ""
         raise TimedOutError(
             f"no evictor for {node} replied within {seconds:g} s{cause}; "

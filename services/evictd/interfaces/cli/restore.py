@@ -37,6 +37,7 @@ from evictd.interfaces.operations.reply_watcher import TimedOutError
 from evictd.interfaces.views.operator_actions.restore_holds import explain_restore_holds
 from evictd.interfaces.views.text.formatting import STRUCTURED, Output
 from evictd_schemas import OperatorCommand, topics
+from evictd_schemas.topics import Role
 from evictd_schemas.values.decision import Mode
 from evictd_schemas.values.orders import CommandVerb
 
@@ -114,6 +115,8 @@ def restore_command(
 async def _restore(bus: BusOptions, pod: str | None, output: str, *, force: bool) -> int:
     async with bus.connect(writable=True) as cache:
         stopped = [entry for entry in list_stopped_pods(cache) if bus.node in (None, entry[0])]
+        if bus.node is not None and not stopped:
+            _require_built_in_workers(cache, bus.node)
         if pod is None:
             node, target = find_only_node(stopped), None
         else:
@@ -140,6 +143,13 @@ async def _restore(bus: BusOptions, pod: str | None, output: str, *, force: bool
             print_notice(RESTORE_PENDING)
             raise
         return _finish_restore(cache, command, reply, bus.timeout, output)
+
+
+def _require_built_in_workers(cache: Cache, node: str) -> None:
+    """Raise `NotFoundError` if a custom worker has replaced one that a restore needs."""
+    for role in (Role.EVICTOR, Role.RESPONDER):
+        if cache.find_custom_worker(node, role):
+            raise NotFoundError(f"{node} has a custom {role}, so evictd cannot restore anything")
 
 
 def find_only_node(stopped: Sequence[tuple[str, object]]) -> str:

@@ -12,9 +12,13 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from uuid import NAMESPACE_URL, uuid5
 
+import anyio
+
 from evictd.client import Cache, CacheEntry, Change
 from evictd.core.errors import NotFoundError
 from evictd.core.protocol.constants import CLI_PARTICIPANT
+from evictd.core.protocol.holds import format_hold_expiry
+from evictd.core.protocol.workers import is_custom, select_online
 from evictd.core.workloads.identity import is_pattern
 from evictd.core.workloads.names import qualified_name
 from evictd.interfaces.operations.name_lookup import (
@@ -31,6 +35,7 @@ from evictd_schemas import OperatorCommand, OperatorCommandStatus, topics
 from evictd_schemas.events import read_data
 from evictd_schemas.events.restores import Restored
 from evictd_schemas.events.workers import MessageRejected, WishAnswered
+from evictd_schemas.topics import Role
 from evictd_schemas.values.orders import CommandState, CommandVerb
 
 REPLY_TIMEOUT_SECONDS = 5.0
@@ -169,8 +174,15 @@ async def send_command(
 ) -> Reply | None:
     """Publish an operator command and return the final reply, or None on timeout.
 
-    Each new intermediate reply is passed to `on_progress`.
+    Each new intermediate reply is passed to `on_progress`. A custom evictor sends no replies, so
+    on its node only a hold is published, and the result is what the broker shows.
     """
+    if cache.find_custom_worker(command.node, Role.EVICTOR):
+        if command.message.verb == CommandVerb.HOLD:
+            return await _hold_without_evictor(cache, command)
+        verb = command.message.verb.lower()
+        return Reply(text=f"a custom evictor does not answer `evictd {verb}`", final=True)
+
     loop = asyncio.get_running_loop()
     deadline = loop.time() + (float("inf") if seconds is None else seconds)
     watcher = ReplyWatcher(cache, command)
@@ -185,6 +197,33 @@ async def send_command(
         return reply
     finally:
         await watcher.close()
+
+
+async def _hold_without_evictor(cache: Cache, command: AddressedCommand) -> Reply | None:
+    """Publish a hold, which the built-in responder reads too. None if the broker drops it."""
+    hold = command.message
+    cache.publish(topics.OPERATOR_COMMAND, hold, command.node, **command.levels)
+    with anyio.move_on_after(REPLY_TIMEOUT_SECONDS) as wait:
+        while cache.get(topics.OPERATOR_COMMAND, command.node, **command.levels) != hold:
+            cache.changed.clear()
+            await cache.changed.wait()
+    if wait.cancelled_caught:
+        return None
+
+    statuses = (entry.message for entry in cache.objects(topics.WORKER, command.node))
+    if all(map(is_custom, select_online(statuses, Role.RESPONDER))):
+        text = (
+            "the hold is on the broker, but a custom evictor does not answer it, "
+            "and no built-in responder is connected to obey it"
+        )
+        return Reply(text=text, final=True)
+
+    scope = "even" if hold.include_hard else "except"
+    text = (
+        f"{hold.target or 'every workload'} is on hold {format_hold_expiry(hold)}, {scope} for "
+        "hard evictions; a custom evictor does not answer holds, but the responder obeys them"
+    )
+    return Reply(text=text, final=True, done=True)
 
 
 def _parse_reply(change: Change, command: AddressedCommand) -> Reply | None:
