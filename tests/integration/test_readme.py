@@ -96,10 +96,9 @@ def wait_for_evictions(deployment: Deployment, count: int) -> None:
 def test_log_shows_commands_that_lead_to_an_eviction(deployment: Deployment) -> None:
     until("the steps are logged", lambda: "./pub" in deployment.log("up"))
     lines = [json.loads(line) for line in deployment.log("up").splitlines() if line.startswith("{")]
-    connect, _subscribe, publish = (
-        line["text"] for line in lines if line["event"].endswith(", run")
-    )
-    assert any(str(deployment.directory) in line.get("text", "") for line in lines)
+    events = "\n".join(line["event"] for line in lines)
+    connect, _subscribe, publish = re.findall(r", run: (.*)", events)
+    assert f"evictd is ready, and keeps its state in {deployment.directory}" in events
 
     run(deployment, f"{connect}\n{publish}")
     wait_for_evictions(deployment, 1)

@@ -38,9 +38,7 @@ class NextSteps:
     worker may never see a Decision, and turns off `awaits_decision`.
     """
 
-    def __init__(
-        self, node: str, steps: Sequence[tuple[str, str]], *, awaits_decision: bool = True
-    ) -> None:
+    def __init__(self, node: str, steps: Sequence[str], *, awaits_decision: bool = True) -> None:
         self.filters: Sequence[str] = (topics.DECISION.at(node),)
         self._steps = steps
         self._is_evaluated = not awaits_decision
@@ -58,17 +56,17 @@ class NextSteps:
 
     def _log_if_ready(self) -> None:
         if self._is_evaluated and self._is_connected:
-            for purpose, text in self._steps:
-                log.info(purpose, text=text)
+            for step in self._steps:
+                log.info(step)
             self._steps = ()
 
 
 def list_steps(
     configuration: Configuration, file: Path | None, broker: str | None
-) -> Iterator[tuple[str, str]]:
-    """Yield each step's purpose and text. `file` and `broker` are the options of `evictd up`."""
+) -> Iterator[str]:
+    """Yield a sentence for each step. `file` and `broker` are the options of `evictd up`."""
     directories = f"{state_directory_of(configuration)} and {runtime_directory()}"
-    yield "evictd is ready, and keeps its state in", directories
+    yield f"evictd is ready, and keeps its state in {directories}"
 
     serves_demo = any(fnmatchcase(DEMO_NODE, item) for item in served_patterns(configuration))
     if not serves_demo or configuration.sources.runtimes.kubernetes.enabled:
@@ -78,12 +76,10 @@ def list_steps(
     payload = f"-f {EXAMPLE_FILE}" if EXAMPLE_FILE.exists() else f"-m '{EXAMPLE_PAYLOAD}'"
     # Commands find the file by themselves, but only through the default state directory.
     connect = _format_connect_command(file if configuration.state_directory else None, broker)
-    yield "to connect the MQTT clients, run", connect
-    yield "to subscribe to a demo node, run", f"{_format_client('sub')} -t '{events}' -F %t"
-    yield (
-        "to simulate an eviction on it, run",
-        f"{_format_client('pub')} -t {topics.OBSERVATION.at(DEMO_NODE)} {payload}",
-    )
+    publish = f"{_format_client('pub')} -t {topics.OBSERVATION.at(DEMO_NODE)} {payload}"
+    yield f"to connect the MQTT clients, run: {connect}"
+    yield f"to subscribe to a demo node, run: {_format_client('sub')} -t '{events}' -F %t"
+    yield f"to simulate an eviction on it, run: {publish}"
 
 
 def _format_client(name: str) -> str:

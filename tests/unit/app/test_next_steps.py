@@ -29,7 +29,7 @@ EVENTS = {
     ],
 )
 def test_ready_is_logged_once_after_connecting_and_evaluating(events, times_logged):
-    steps = NextSteps("host", [("evictd is ready", "")])
+    steps = NextSteps("host", ["evictd is ready"])
 
     with capture_logs() as logs:
         for event in events.split():
@@ -47,5 +47,5 @@ def test_login_in_the_broker_option_is_not_repeated(password: str) -> None:
 
 
 def test_no_message_is_suggested_if_demo_nodes_are_not_served() -> None:
-    ((purpose, _directories),) = list_steps(Configuration(serve=()), None, None)
-    assert "state" in purpose
+    (step,) = list_steps(Configuration(serve=()), None, None)
+    assert step.startswith("evictd is ready, and keeps its state in /")
