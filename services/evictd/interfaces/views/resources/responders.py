@@ -229,12 +229,13 @@ def _build_unregistered_item(cache: Cache, node: str, name: str, pods: list[Pod]
         str(item.priority) for pod in pods for item in pod.eviction_responders if item.name == name
     }
     names = [qualified_name(pod) for pod in pods]
+    is_native = all(name in pod.native_responders for pod in pods)
     return Item(
         name=name,
         cells=(
             node,
             name,
-            "not registered",
+            "native" if is_native else "not registered",
             format_list(sorted(priorities)),
             format_list(names),
             format_active_evictions(cache, node, name),

@@ -189,6 +189,15 @@ def test_builtin_registered_and_declared_responders_are_listed() -> None:
     )
 
 
+def test_native_responder_needs_no_registration_unless_an_annotation_names_it() -> None:
+    bus, declared = FakeBus(), [{"name": DRAIN, "priority": 10000}]
+    native = pod("web", evictionResponders=declared, nativeResponders=[DRAIN])
+    bus.observe(native)
+    assert [row["STATUS"] for row in rows(bus, "responders")] == ["native"]
+    bus.observe(native, pod("db", evictionResponders=declared))
+    assert [row["STATUS"] for row in rows(bus, "responders")] == ["not registered"]
+
+
 def test_stopped_workload_lookup_lists_alternatives() -> None:
     web = ("edge-7", PodReference(namespace="shop", name="web", uid="a"))
     assert find_stopped_pod([web], "web") == web
