@@ -8,8 +8,7 @@ without evictd.
 Nothing is sent to the native API until a pod of this node declares a responder.
 """
 
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, field
 
 import anyio
@@ -31,6 +30,7 @@ from evictd_schemas import Eviction, EvictionRequest, PodReference
 from evictd_schemas.values.eviction import Intent
 
 PASS_SECONDS = 0.5
+RETRY_SECONDS = 5.0
 STALL_SECONDS = 10.0
 """How long the cluster gets to start an Eviction, and to evict the pod after its responders."""
 WITHDRAWN_KEPT_SECONDS = 60.0
@@ -88,21 +88,23 @@ class NativeRequester:
     async def run(
         self,
         list_waiting: Callable[[], Mapping[str, StopState]],
+        confirmed: Container[str],
         report: Callable[[str, NativeProgress], None],
     ) -> None:
         """Serve until cancelled, and then withdraw the node's requests.
 
         `list_waiting` returns the states that want a request, by the key that `report` takes.
+        `confirmed` has the keys whose Evictions have arrived on the bus. The others are known only
+        from the journal and may have been canceled, so their requests are not made or renewed.
         """
         pods = self._runtime.pods
         await pods.wait_until(
             lambda: any(item.pod.native_responders for item in pods.objects.values())
         )
-        if not self._is_acting():
-            with suppress(ApiError):  # Only mode `act` needs the right.
-                await self._withdraw_all()
-        while not self._is_acting():  # noqa: ASYNC110 - a reload sends no notification
-            await anyio.sleep(PASS_SECONDS)
+        is_settled = False
+        while not self._is_acting():
+            is_settled = is_settled or await self._withdraw_leftovers()
+            await anyio.sleep(PASS_SECONDS if is_settled else RETRY_SECONDS)
 
         try:
             async with anyio.create_task_group() as tasks:
@@ -110,12 +112,15 @@ class NativeRequester:
                 tasks.start_soon(self._evictions.run)
                 while True:
                     await anyio.sleep(PASS_SECONDS)
-                    await self._synchronize(list_waiting(), report)
+                    await self._synchronize(list_waiting(), confirmed, report)
         finally:
             await self._shut_down()
 
     async def _synchronize(
-        self, states: Mapping[str, StopState], report: Callable[[str, NativeProgress], None]
+        self,
+        states: Mapping[str, StopState],
+        confirmed: Container[str],
+        report: Callable[[str, NativeProgress], None],
     ) -> None:
         if not all(item.has_synced or item.error for item in (self._requests, self._evictions)):
             return
@@ -129,6 +134,8 @@ class NativeRequester:
         await self._release_unwanted()
 
         for name, (key, state, target) in wanted.items():
+            if key not in confirmed:
+                continue
             progress = OVER
             if self._runtime.find_running(target) and not is_hard(state.eviction):
                 await self._request(name, target)
@@ -233,6 +240,14 @@ class NativeRequester:
     async def _withdraw_all(self) -> None:
         for request in await native_api.list_open_requests(self._client, self._runtime.node):
             await self._withdraw(request)
+
+    async def _withdraw_leftovers(self) -> bool:
+        """Withdraw what a process in mode `act` has left. Return False to be called again."""
+        try:
+            await self._withdraw_all()
+        except ApiError as error:
+            return error.status.code == 403  # Only mode `act` needs the right.
+        return True
 
     async def _shut_down(self) -> None:
         if not self._requests.has_synced:  # No request was made.

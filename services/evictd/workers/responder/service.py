@@ -341,7 +341,8 @@ class DefaultResponder:
             tasks.start_soon(self._addresses.run)
             tasks.start_soon(self._outages.run)
             if (requester := self._native_requester) is not None:
-                tasks.start_soon(requester.run, self._list_native_waits, self._context.inbox.feed)
+                feed = self._context.inbox.feed
+                tasks.start_soon(requester.run, self._list_native_waits, self._assigned, feed)
 
             self._context.bus.attach(self)
             self._republish_records(records)

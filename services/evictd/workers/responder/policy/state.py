@@ -125,7 +125,9 @@ class StopState(Struct, frozen=True, kw_only=True):
     @property
     def wants_native_request(self) -> bool:
         """Whether a native request may evict the pod at any moment."""
-        return self.native is not None and self.active and self.phase is not Phase.DONE
+        if self.native is None or self.eviction is None or self.eviction.status.dry_run:
+            return False
+        return self.active and self.phase is not Phase.DONE
 
     def remaining_grace_seconds(self, boot_seconds: float) -> int | None:
         """Return the remaining grace period, so that a worker restart does not reset it.

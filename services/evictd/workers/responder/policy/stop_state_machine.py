@@ -281,7 +281,7 @@ def _try_stop(
     if _has_expired(eviction, now) and not (state.signalled or gone):
         message = f"not stopping {name}: the request has expired"
         return progress_reports.report_waiting(
-            state, message, now, pause_seconds=EXPIRED_RECHECK_SECONDS
+            structs.replace(state, native=None), message, now, pause_seconds=EXPIRED_RECHECK_SECONDS
         )
 
     # 3. Report the first obstacle. `_should_retry_now` notices when it no longer applies.
