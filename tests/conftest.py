@@ -89,6 +89,8 @@ LONG_MODULES = (
     "integration/scenarios/test_holds.py",
     "integration/test_notifications.py",
     "integration/test_usage_history.py",
+    "integration/native_api/test_responder.py",
+    "integration/native_api/test_withdrawal.py",
     "unit/rules/host/pressure/test_last_resort.py",
     "unit/rules/host/restore/test_restore_plans.py",
     "simulation/test_properties.py",

@@ -2,22 +2,25 @@
 
 import json
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
-from tests.integration.native_api.clients import NODE, build_pod, build_report, send
+from tests.integration.native_api.clients import DRAIN, NODE, build_pod, build_report, send
 from tests.integration.native_api.cluster import NATIVE, Call, Cluster
 from tests.integration.native_api.controllers import read_states
+from tests.integration.native_api.processes import ForkedProcesses
 from tests.integration.native_api.server import ApiServer
 
-from lab.worker_processes import WorkerProcesses, until
+from lab.worker_processes import MosquittoSubscriber, until
 
 REQUESTER_RULES = {
     "evictionrequests": ["create", "list", "watch", "patch", "delete"],
     "evictions": ["list", "watch"],
 }
 OWNER = {"kind": "ReplicaSet", "name": "web", "controller": True}
+FIRST, SECOND = "pod-1-web", "pod-2-web"
+LOW_BYTES, AMPLE_BYTES = 5 << 30, 32 << 30
 
 
 class Node:
@@ -25,7 +28,7 @@ class Node:
         self.server = server
         self.cluster: Cluster = server.cluster
         self.directory = directory
-        self.workers = WorkerProcesses(directory=directory, settings={}, broker=broker, node=NODE)
+        self.workers = ForkedProcesses(directory=directory, settings={}, broker=broker, node=NODE)
 
         self.kubeconfig = directory / "kubeconfig"
         cluster = {"server": f"http://127.0.0.1:{server.server_port}"}
@@ -46,8 +49,8 @@ class Node:
         }
         self.workers.settings = {
             "mode": "act",
-            "sources": {"intervalSeconds": 0.5, "runtimes": {"kubernetes": kubernetes}},
-            "evictionSoftGracePeriod": {"memory.available": "1s"},
+            "sources": {"intervalSeconds": 0.2, "runtimes": {"kubernetes": kubernetes}},
+            "evictionSoftGracePeriod": {"memory.available": "100ms"},
             "evictionPressureTransitionPeriod": "1s",
             **settings,
         }
@@ -84,7 +87,21 @@ class Node:
         def read() -> str:
             return " ".join(self.workers.ends(*arguments).stdout.split())
 
-        until(f"{text!r} in {arguments}", lambda: text in read(), poll_seconds=0.3)
+        until(f"{text!r} in {arguments}", lambda: text in read(), poll_seconds=0.1)
+
+    def wait_for_report(self, text: str) -> None:
+        """Wait for a responder's report on the bus. An Eviction shows it up to 20 s later."""
+        reports = f"{self.workers.root}/evictions/+/+/responders/#"
+        command = [*self.workers.subscribe_command, "-t", reports]
+        with closing(MosquittoSubscriber(command, self.workers.environment)) as subscriber:
+            until(
+                f"the report {text!r}",
+                lambda: any(text in item.payload.decode() for item in subscriber.messages),
+            )
+
+    def request_drain(self) -> None:
+        self.workers.call("request", "shop/web")
+        self.wait_for_state(FIRST, DRAIN, "Active")
 
     def wait_for_state(self, eviction: str, responder: str, state: str) -> None:
         def has_state() -> bool:

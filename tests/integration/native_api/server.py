@@ -12,7 +12,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from tests.integration.native_api import controllers
 from tests.integration.native_api.clients import NODE
-from tests.integration.native_api.cluster import Answer, Call, Cluster
+from tests.integration.native_api.cluster import NATIVE, Answer, Call, Cluster
 
 from lab.kubernetes.mock_kubelet import CAPACITY_BYTES, DUMPS, render_summary
 
@@ -31,6 +31,8 @@ class ApiServer(ThreadingHTTPServer):
         self.available_bytes = CAPACITY_BYTES // 2
         self.failing_writes = 0
         """How many of the next status writes get a 503."""
+        self.failing_lists = 0
+        """How many of the next lists of requests get the 429 of a server that has just started."""
         self.is_closing = False
         self.snapshots: list[dict[str, Any]] = []
         """The result of each list, by UID. Its index is the version from which a watch starts."""
@@ -53,6 +55,9 @@ class ApiServer(ThreadingHTTPServer):
         if call.path.endswith("/status") and self.failing_writes:
             self.failing_writes -= 1
             return Answer(503, {})
+        if call.path == f"{NATIVE}/evictionrequests" and self.failing_lists:
+            self.failing_lists -= 1
+            return Answer(429, {"message": "storage is (re)initializing"})
         return self.cluster.answer(call)
 
 

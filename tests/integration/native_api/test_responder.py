@@ -15,11 +15,11 @@ from tests.integration.native_api.clients import (
     build_request,
 )
 from tests.integration.native_api.cluster import Call
-from tests.integration.native_api.node import REQUESTER_RULES, Node
+from tests.integration.native_api.node import FIRST, REQUESTER_RULES, SECOND, Node
+from tests.integration.native_api.processes import FAULT
 
 from lab.worker_processes import MosquittoSubscriber, until
 
-FIRST, SECOND = "pod-1-web", "pod-2-web"
 RESPONDER_RULES = REQUESTER_RULES | {"evictions/status": ["patch"]}
 
 
@@ -179,6 +179,7 @@ def find_doctors_finding(node: Node) -> tuple[str, str]:
 
 def test_missing_right_is_a_problem_until_it_is_granted(node: Node) -> None:
     node.cluster.rules = REQUESTER_RULES
+    node.workers.timers[FAULT] = 0.5
     pod = node.create_pod(DRAIN)
     with node.started(serves_natively=True, responders=[build_hook(node, script="true")]):
         denied = "but evictd cannot patch evictions.lifecycle.k8s.io/status"
