@@ -273,7 +273,9 @@ def test_pid_pressure_ranks_by_priority_before_process_count(machine: Machine) -
         node.wait_for_observations()
         (evicted,) = node.subscriber.events("Evicted")
         assert evicted["subject"] == "_/spawner"
-        order = [row["pod"]["name"] for row in _first_evict_decision(node)["ranking"]]
+        # evictd also sees a build that another test runs on this host.
+        pods = (row["pod"] for row in _first_evict_decision(node)["ranking"])
+        order = [pod["name"] for pod in pods if pod["namespace"] != "build"]
         assert order == ["spawner", "web", "db"]
         machine.wait_until_running("db", "web")
         signal = node.subscriber.newest("observation")["signals"]["pid.available"]
