@@ -6,7 +6,8 @@
 broker and configuration. `release-0.6.0` is from ec25783, and `release-0.7.0` from 0193d45. Of
 their state directories, they have the journals and the files that were new in each release.
 `release-0.8.0` is from 758996d, and has the files whose format was new or changed. So does
-`release-0.9.0`, whose `restarts.json` is that of 0.8.0 with the new fields set.
+`release-0.9.0`, whose `restarts.json` is that of 0.8.0 with the new fields set. `release-0.10.0`
+has the journals, a recording and the two files that were new.
 """
 
 import json

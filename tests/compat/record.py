@@ -15,8 +15,8 @@ with the names and sizes that the tests expect. Other stored files need their ow
 - `disk-inventory.json`, `state/disk-history`: the retained `disk` message and the history of a
   Docker host, after two minutes and a clean stop.
 - `addresses.json`, `all.last-valid-references.json`, `gateway-limitations.json`, `restarts.json`,
-  `gateway-notifications.json`, `gateway-alarms.json`: what the release writes in the situations of
-  `test_worker_files.py`.
+  `gateway-notifications.json`, `gateway-alarms.json`, `gateway-token`, `pinned-images.json`: what
+  the release writes in the situations of `test_worker_files.py`.
 - `fleet/`: the result of `evictd fleet init`, `add-node` and `add-login`.
 """
 

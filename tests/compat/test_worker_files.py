@@ -16,6 +16,7 @@ from tests.unit.workers.responder.fake_node import WEB, FakeNode
 from tests.unit.workers.responder.outages import list_events, list_failures, sample
 from tests.unit.workers.responder.proxied_node import Shop
 
+from evictd.app.gateway_token import read_generated_token
 from evictd.app.saved_references import read_references
 from evictd.interfaces.gateway.notifications import saved_notices
 from evictd.interfaces.gateway.notifications.alarms import AlarmRecord, NodeAlarms
@@ -23,6 +24,8 @@ from evictd.interfaces.gateway.notifications.limitations import Limitations
 from evictd.interfaces.gateway.notifications.outbox import Backlog
 from evictd.interfaces.problems import Code, Problem
 from evictd.interfaces.simulation.clock import START
+from evictd.runtimes.docker.reclaim.deliberate_images import DeliberateImages
+from evictd.runtimes.docker.reclaim.image_origins import Origin
 from evictd.system.concurrency import inline
 from evictd.workers.responder import address_monitor
 from evictd.workers.responder.policy.addresses import AddressState
@@ -155,3 +158,16 @@ async def test_failed_restart_stays_listed_until_the_workload_runs(release, tmp_
         await sample(node, 10)
         assert list_failures(responder) == []
     assert list_events(node) == []
+
+
+@for_releases_with("gateway-token")
+def test_generated_token_is_kept(release):
+    assert read_generated_token(release) == (release / "gateway-token").read_text().strip()
+
+
+@for_releases_with("pinned-images.json")
+async def test_pinned_image_is_still_kept(release):
+    images = DeliberateImages(None, release / "pinned-images.json", inline)
+    await images.load()
+    image = SimpleNamespace(id=f"sha256:{'ab' * 32}")
+    assert await images.find_origin(image, None, (), None, was_tagged=True) is Origin.PIN
