@@ -37,7 +37,7 @@ def test_rejected_label_is_shown_as_text(page: Page, evictd: WorkerProcesses) ->
     )
     expect(panel(page, "Workloads")).to_contain_text(problem.replace("`", ""))
     expect(panel(page, "Workloads").locator("td code")).to_have_text("5")
-    expect(panel(page, "Health")).to_contain_text("shop/web has label problems")
+    expect(panel(page, "Health")).to_contain_text("shop/web: " + problem.replace("`", ""))
 
 
 def test_amounts_agree_with_those_in_messages(page: Page, evictd: WorkerProcesses) -> None:
