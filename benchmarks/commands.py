@@ -64,6 +64,7 @@ class Request(NamedTuple):
     method: str
     path: str
     body: dict[str, Any] | None = None
+    may_be_refused: bool = False
 
     @property
     def label(self) -> str:
@@ -83,14 +84,17 @@ def list_reads(node: str) -> list[Request]:
 
 
 def list_writes(node: str) -> list[Request]:
-    """Return calls that leave the node as it was. The restore is refused, as nothing is stopped."""
+    """Return calls that leave the node as it was.
+
+    The dry run has usually ended before its withdrawal, and nothing is stopped to be restored.
+    """
     path = f"/api/v1/nodes/{node}"
     return [
         Request("POST", f"{path}/holds", {"seconds": 60}),
         Request("DELETE", f"{path}/holds"),
         Request("POST", f"{path}/requests", {"workload": WORKLOAD, "dryRun": True}),
-        Request("DELETE", f"{path}/requests/jobs/{WORKLOAD}"),
-        Request("POST", f"{path}/restores", {"workload": WORKLOAD}),
+        Request("DELETE", f"{path}/requests/jobs/{WORKLOAD}", may_be_refused=True),
+        Request("POST", f"{path}/restores", {"workload": WORKLOAD}, may_be_refused=True),
         Request("POST", "/api/v1/demo", {"example": "memory-pressure"}),
         Request("POST", "/api/v1/session"),
         Request("DELETE", "/api/v1/session"),
@@ -110,7 +114,7 @@ async def time_request(session: ClientSession, request: Request) -> float:
     """Return the time to a response's end, or to the end of a stream's first event."""
     start = time.perf_counter()
     async with session.request(request.method, request.path, json=request.body) as response:
-        if not response.ok and not request.path.endswith("/restores"):
+        if not response.ok and not request.may_be_refused:
             sys.exit(f"{request.label} failed: {await response.text()}")
         if response.content_type == "text/event-stream":
             await response.content.readuntil(b"\n\n")
