@@ -241,6 +241,8 @@ def _build_ranking(state: GatewayState, view: Cache, node: str, signal: str | No
         for hold in list_all_holds(view, node, now)
     }
 
+    actions = list_accepted_requests(view, node, pods.values(), now)
+
     def build_row(row: RankedPod) -> RankingRow:
         pod = pods[row.pod.uid]
         evictable, reason = describe_eligibility(rules, pod, row, explanation.signal)
@@ -257,7 +259,7 @@ def _build_ranking(state: GatewayState, view: Cache, node: str, signal: str | No
             start_time=pod.start_time,
             label_problems=pod.label_problems,
             holds=tuple(shown for shown, hold in holds.items() if is_covered(hold, pod)),
-            actions=tuple(list_accepted_requests(view, node, pod, now)),
+            actions=actions[pod.uid],
         )
 
     return Ranking(signal=explanation.signal, items=tuple(map(build_row, (*candidates, *exempt))))

@@ -5,7 +5,7 @@ shows buttons for actions beside it. A *hold* pauses evictions and restores, and
 a workload that evictd has stopped.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from enum import StrEnum
 
@@ -73,6 +73,10 @@ def explain_refusal(cache: Cache, node: str, pod: Pod, now: datetime, *, restart
     """Say why `evictd request` would fail for a running workload; empty if it would be accepted."""
     if restart and (obstacle := explain_restart_obstacle(cache, node, now)):
         return f"{qualified_name(pod)} cannot be restarted, because {obstacle}."
+    return _explain_workload_refusal(cache, node, pod, restart=restart)
+
+
+def _explain_workload_refusal(cache: Cache, node: str, pod: Pod, *, restart: bool) -> str:
     target = Target(pod=PodTarget(name=pod.name, uid=pod.uid))
     spec = EvictionRequestSpec(
         target=target, requester=GATEWAY, intent=Intent.EVICTION, restart=restart
@@ -84,11 +88,20 @@ def explain_refusal(cache: Cache, node: str, pod: Pod, now: datetime, *, restart
     )
 
 
-def list_accepted_requests(cache: Cache, node: str, pod: Pod, now: datetime) -> Iterator[Action]:
-    """Yield those of a restart and an eviction that the node would accept for a workload."""
-    for action in (Action.RESTART, Action.EVICT):
-        if not explain_refusal(cache, node, pod, now, restart=action is Action.RESTART):
-            yield action
+def list_accepted_requests(
+    cache: Cache, node: str, pods: Iterable[Pod], now: datetime
+) -> dict[str, tuple[Action, ...]]:
+    """Return, by UID, those of a restart and an eviction that the node would accept."""
+    can_restart = not explain_restart_obstacle(cache, node, now)
+    possible = (Action.RESTART, Action.EVICT) if can_restart else (Action.EVICT,)
+    return {
+        pod.uid: tuple(
+            action
+            for action in possible
+            if not _explain_workload_refusal(cache, node, pod, restart=action is Action.RESTART)
+        )
+        for pod in pods
+    }
 
 
 def list_forecast_actions(cache: Cache, node: str, now: datetime) -> Iterator[ForecastActions]:
