@@ -30,7 +30,8 @@ from lab.worker_processes import WorkerProcesses, until
 
 MEMORY_MIB = 4096
 FLEET_WORKLOADS = 20
-GATEWAY_START_SECONDS = 300
+GATEWAY_START_SECONDS = 120
+NODE_POLL_SECONDS = 5
 PROBE_PAUSE_SECONDS = 0.01
 ROUTE_PAUSE_SECONDS = 0.2
 """Keeps the calls within the gateway's share of CPU time, beyond which it delays them."""
@@ -209,10 +210,10 @@ async def time_with_probe(session: ClientSession, request: Request) -> tuple[flo
 async def wait_for_nodes(session: ClientSession, count: int) -> None:
     with anyio.fail_after(GATEWAY_START_SECONDS):
         while True:
-            await asyncio.sleep(1)
+            await asyncio.sleep(NODE_POLL_SECONDS)
             with suppress(ClientError):
                 async with session.get("/api/v1/nodes") as response:
-                    if (await response.read()).count(b'"health":"Healthy"') >= count:
+                    if (await response.read()).count(b'"observed":"') >= count:
                         return
 
 
