@@ -30,5 +30,5 @@ def test_vectors_pass_without_the_host_and_the_workers():
     assert result.returncode == 0, result.stderr
 
     paths = ROOT.glob("tests/vectors/*/*.json")
-    files = {path.stem for path in paths if path.parent.name != "evictionrequest-traces"}
+    files = {path.stem for path in paths if path.parent.name in ("kubelet", "evictionrequest")}
     assert set(result.stdout.split()) == files

@@ -26,7 +26,9 @@ class SlowHost(ReactiveHost):
     async def stop(self, pod, grace_seconds):
         await self._killed.wait()
         if self.fields[pod.name]["lacks_restart_policy"]:
-            return await super().stop(self._find("shop", pod.name).reference, grace_seconds)
+            # The responder may repeat a stop that has just ended.
+            found = self._find("shop", pod.name)
+            return await super().stop(pod if found is None else found.reference, grace_seconds)
         return StopOutcome(result=StopResult.OTHER_UID)
 
     async def was_oom_killed(self, pod):
