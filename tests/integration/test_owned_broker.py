@@ -156,6 +156,7 @@ def test_acl_limits_external_users_to_their_names() -> None:
     mover = text.partition("user acme-mover\n")[2].splitlines()
     assert mover == [
         "topic read evictd/v1/#",
+        "topic read $SYS/broker/version",
         "topic write evictd/v1/+/evictionrequests/acme.io/mover/+/+",
         "topic write evictd/v1/+/evictions/+/+/responders/acme.io/mover",
         "topic write evictd/v1/+/responders/acme.io/mover",
