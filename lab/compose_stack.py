@@ -1,6 +1,7 @@
 """Run the Compose files on the lab's Docker Engine."""
 
 import json
+import re
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -15,6 +16,7 @@ from lab.observations import NODE
 from lab.paths import ROOT
 from lab.worker_processes import until
 
+BROKER_IMAGE = re.compile(r"eclipse-mosquitto:\S+")
 IMAGE = "evictd:local"
 FULL = ("docker-compose.yml",)
 WITH_PROXY = (*FULL, "deploy/compose.socket-proxy.yml")
@@ -208,7 +210,17 @@ def load_release(engine: Any, commit: str) -> str:
         builder.docker("save", f"--output={archive}", image, seconds=PREPARATION_SECONDS)
         builder.docker("image", "rm", image)
         engine.docker("load", f"--input={archive}", seconds=PREPARATION_SECONDS)
+        alias_broker_image(engine, checkout)
     return image
+
+
+def alias_broker_image(engine: DockerEngine, checkout: Path) -> None:
+    """Give the engine's broker image the tag that another checkout's Compose file pins."""
+    current, pinned = (
+        BROKER_IMAGE.findall((root / "docker-compose.yml").read_text())[0]
+        for root in (ROOT, checkout)
+    )
+    engine.docker("tag", current, pinned)
 
 
 def build_checkout(builder: DockerEngine, checkout: Path, image: str) -> None:

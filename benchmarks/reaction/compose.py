@@ -20,7 +20,15 @@ from typing import Any
 from benchmarks import comparison
 from benchmarks.deployment import NODE
 from benchmarks.workloads import Launcher
-from lab.compose_stack import FULL, IMAGE, TOPICS, ComposeStack, build_checkout, build_image
+from lab.compose_stack import (
+    FULL,
+    IMAGE,
+    TOPICS,
+    ComposeStack,
+    alias_broker_image,
+    build_checkout,
+    build_image,
+)
 from lab.docker_engine import ENGINE_CACHE, PREPARATION_SECONDS, DockerEngine, run_builder
 from lab.paths import ROOT
 
@@ -123,6 +131,7 @@ def run_stack(
         if not engine.docker("images", "--quiet", BASELINE_IMAGE):
             sys.exit(f"{options.images} was saved without --baseline; delete it and run again")
         file.write_text(file.read_text().replace(IMAGE, BASELINE_IMAGE))
+        alias_broker_image(engine, root)
     is_single = options.compose == SINGLE
     if settings:
         config = checkout / ("evictd-config" if is_single else "deploy") / "evictd.yaml"
