@@ -213,8 +213,9 @@ async def wait_for_nodes(session: ClientSession, count: int) -> None:
             await asyncio.sleep(NODE_POLL_SECONDS)
             with suppress(ClientError):
                 async with session.get("/api/v1/nodes") as response:
-                    if (await response.read()).count(b'"observed":"') >= count:
-                        return
+                    nodes = await response.json()
+                if nodes["connected"] and len(nodes["items"]) >= count:
+                    return
 
 
 async def measure_fleet(center: Center, options: argparse.Namespace) -> None:
