@@ -174,7 +174,7 @@ class NativeResponder:
     async def _apply_reports(self) -> set[str]:
         """Write each report that is new, or whose heartbeat is due, and return the errors.
 
-        A refused write is built anew in the next pass, from the Eviction as it is then.
+        If the server refuses a write, the next pass builds it again from the current Eviction.
         """
         errors = set()
         for activation in tuple(self._runner.activations.values()):
