@@ -187,7 +187,7 @@ def _compute_status(
         return build_status(CommandState.EXPIRED, f"the {name} has expired")
 
     if command.verb == CommandVerb.HOLD:
-        status = build_status(CommandState.IN_FORCE, describe_hold(command))
+        status = build_status(CommandState.IN_FORCE, describe_accepted_hold(command))
         return structs.replace(status, warning=_check_hold_target(state, command))
 
     # Restore and Forget wait while they have a target. Forget also ends a reported problem.
@@ -256,11 +256,16 @@ def _describe_refusal(stopped: dict[str, StoppedWorkload]) -> str:
 def describe_hold(command: OperatorCommand) -> str:
     """Describe a hold: its target, expiry and effect on hard evictions."""
     target = command.target or "every workload"
-    hold = f"{target} is on hold {format_hold_expiry(command)}"
+    effect = "even" if command.include_hard else "except"
+    return f"{target} is on hold {format_hold_expiry(command)}, {effect} for hard evictions"
+
+
+def describe_accepted_hold(command: OperatorCommand) -> str:
+    """Describe a hold of the built-in evictor, which always spares what has not opted in."""
     if command.include_hard:
-        return f"{hold}, even for hard evictions"
+        return describe_hold(command)
     exception = "if it has opted in" if command.target else "of those that have opted in"
-    return f"{hold}, except for hard evictions {exception}"
+    return f"{describe_hold(command)} {exception}"
 
 
 def _describe_waiting(

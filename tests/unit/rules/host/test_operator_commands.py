@@ -13,8 +13,9 @@ from tests.unit.workers.evictor.harnesses.restore import (
     restored_names,
 )
 
+from evictd.rules.host.operator_commands import describe_hold
 from evictd.workers.evictor.inputs import NodeRemoved, ReportedUpdate
-from evictd_schemas import OperatorCommandStatus, Order
+from evictd_schemas import OperatorCommand, OperatorCommandStatus, Order
 
 FORGET = "evictd/v1/edge/orders/forget"
 
@@ -413,3 +414,7 @@ def test_hold_with_include_hard_blocks_storage_limit_eviction() -> None:
         harness.command("Hold", "shop/web", include_hard=include_hard)
         harness.pods = [limited("web", "2Gi", "1Gi")]
         assert harness.observe("8Gi").victims == ([] if include_hard else ["web"])
+
+
+def test_hold_that_the_built_in_evictor_has_not_accepted_promises_nothing_about_opting_in():
+    assert describe_hold(OperatorCommand(verb="Hold")).endswith(", except for hard evictions")

@@ -39,7 +39,7 @@ from evictd.interfaces.views.text.formatting import EMPTY_CELL, format_table
 from evictd.rules.eviction_manager.candidates import describe_rank
 from evictd.rules.eviction_manager.eligibility import ELIGIBLE_VERDICTS
 from evictd.rules.host.mode import format_mode
-from evictd.rules.host.operator_commands import describe_hold
+from evictd.rules.host.operator_commands import describe_accepted_hold
 from evictd.rules.host.selection.explanation import Explanation, NodeSnapshot, suggest_changes
 from evictd.rules.host.selection.groups import ONLY_AS_CAUSE, SMALL_UNIT_MAX
 from evictd.rules.host.selection.ranking_reasons import explain_order as ranking_explain_order
@@ -486,7 +486,7 @@ def format_explanation(
         if setting is not LastResort.NONE:
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"
     if (hold := snapshot.state.hold(pod, hard=False, now=snapshot.now)) and not hold.include_hard:
-        yield f"  {sanitize_text(describe_hold(hold))}"
+        yield f"  {sanitize_text(describe_accepted_hold(hold))}"
     yield from _describe_settings(snapshot, pod, process_obstacle)
     if row.expected_relief is not None:
         yield f"  expected relief: {format_amount(explanation.signal, row.expected_relief)}"
