@@ -11,7 +11,6 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from fnmatch import fnmatchcase
 from typing import Any
 
 import msgspec
@@ -22,6 +21,7 @@ from evictd.bus.mqtt import MqttLink
 from evictd.bus.presence import Presence, ProcessIdentity
 from evictd.bus.retained_loss_detection import Revision, read_revision
 from evictd.bus.revision_counter import Epoch, first_epoch
+from evictd.client.serving_workers import HostedWorker, ServingWorkers
 from evictd.core.errors import InputError
 from evictd.core.network import bridge_topics
 from evictd.core.protocol.workers import is_custom, select_online
@@ -96,8 +96,8 @@ class Cache:
         self._revisions: dict[str, Revision] = {}
         self._bridges: dict[str, bool] = {}
         """Whether each retained bridge state topic is `1`."""
-        self._workers: dict[str, tuple[str, WorkerStatus]] = {}
-        """Each worker's node and status, by topic. The copies of `select` share all of them."""
+        self._workers = ServingWorkers()
+        """The copies of `select` share the workers of all nodes."""
         self._complete = asyncio.Event()
         self._watchers: list[asyncio.Queue[Change]] = []
         self.changed = asyncio.Event()
@@ -162,13 +162,9 @@ class Cache:
         self._bus.attach(statuses)
         await statuses.complete()
 
-    def list_serving_workers(self, node: str) -> list[tuple[str, WorkerStatus]]:
+    def list_serving_workers(self, node: str) -> list[HostedWorker]:
         """Return the workers, online or not, that are configured to serve a node, by their host."""
-        return [
-            (host, status)
-            for host, status in self._workers.values()
-            if any(fnmatchcase(node, pattern) for pattern in status.serves)
-        ]
+        return self._workers.find(node)
 
     def is_bridge_connected(self, node: str) -> bool | None:
         """Return whether a node's bridge to the central broker is up, or None if it has none."""
@@ -233,7 +229,7 @@ class Cache:
         return view
 
     def _discard(self, node: str, topic: str) -> None:
-        self._workers.pop(topic, None)
+        self._workers.discard(topic)
         del self._nodes[node][topic]
         if not self._nodes[node]:
             del self._nodes[node]
@@ -292,7 +288,7 @@ class Cache:
             is_retained=delivery.is_retained,
         )
         if isinstance(message, WorkerStatus):
-            self._workers[delivery.topic] = (parsed_topic.node, message)
+            self._workers.put(delivery.topic, parsed_topic.node, message)
         if parsed_topic.kind.retained:
             self._nodes.setdefault(parsed_topic.node, {})[delivery.topic] = entry
         self._notify(delivery, parsed_topic, entry)
@@ -321,7 +317,7 @@ class Cache:
 class _WorkerStatuses(Cache):
     """Keeps another cache's index of workers up to date for all nodes."""
 
-    def __init__(self, bus: Bus, workers: dict[str, tuple[str, WorkerStatus]]) -> None:
+    def __init__(self, bus: Bus, workers: ServingWorkers) -> None:
         super().__init__(bus)
         self._workers = workers
 
