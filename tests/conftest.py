@@ -21,7 +21,9 @@ from hypothesis.internal.conjecture import providers
 from looptime._internal import plugin as looptime_plugin
 
 pytest.register_assert_rewrite(
-    "tests.unit.bus.bus_contract", "tests.unit.runtimes.runtime_contract"
+    "tests.rigs.upgrade.operator_steps",
+    "tests.unit.bus.bus_contract",
+    "tests.unit.runtimes.runtime_contract",
 )
 
 # Ignore the developer's own evictd and container engine settings.

@@ -129,6 +129,14 @@ def load_built_image(engine: Any) -> None:
     engine.docker("image", "rm", IMAGE)
 
 
+def start_shop(engine: Any, home: Path) -> None:
+    """Start the containers of `SHOP` as a Compose project."""
+    service = {"image": engine.image, "command": ["sh", "-c", IDLE], "network_mode": "none"}
+    services = dict.fromkeys(("app", "db", "worker"), service | {"labels": ["test-workload"]})
+    (home / "shop.yml").write_text(yaml.safe_dump({"services": services}))
+    engine.docker("compose", "-p", "shop", "-f", str(home / "shop.yml"), "up", "-d")
+
+
 @contextmanager
 def prepare_operator(engine: Any, home: Path) -> Iterator[Operator]:
     """Clone the repository and start the project `shop`. Leaves only images on the engine."""
@@ -149,10 +157,7 @@ def prepare_operator(engine: Any, home: Path) -> Iterator[Operator]:
     )
     operator = Operator(host=host, clone=clone)
     operator.write_release()
-    service = {"image": engine.image, "command": ["sh", "-c", IDLE], "network_mode": "none"}
-    services = dict.fromkeys(("app", "db", "worker"), service | {"labels": ["test-workload"]})
-    (home / "shop.yml").write_text(yaml.safe_dump({"services": services}))
-    engine.docker("compose", "-p", "shop", "-f", str(home / "shop.yml"), "up", "-d")
+    start_shop(engine, home)
     try:
         yield operator
     finally:

@@ -20,6 +20,7 @@ import yaml
 from anyio.from_thread import start_blocking_portal
 from tests.integration.deployment import LOCAL_NODE, Deployment
 from tests.integration.fake_cgroups import create_cgroups
+from tests.rigs.upgrade.operator_steps import PREVIOUS_RELEASE
 from tests.unit.runtimes.docker.lifecycle_engine import LifecycleEngine
 
 from evictd.interfaces.fleet.directory import FleetDirectory
@@ -28,7 +29,6 @@ from lab.paths import ROOT
 from lab.ports import free_port
 from lab.worker_processes import TIMEOUT_SECONDS, until
 
-PREVIOUS_RELEASE = "8e86fd39"
 WORKLOADS = ("web", "batch", "db")
 CURRENT: dict[str, str] = {}
 """The variables that select the checkout's own release."""
