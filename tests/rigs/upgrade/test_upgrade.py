@@ -6,6 +6,7 @@ The checkout needs its Git history, and only committed changes are tested.
 import json
 import subprocess
 from dataclasses import replace
+from datetime import UTC, datetime
 from functools import cache, partial
 
 import pytest
@@ -64,6 +65,13 @@ def enable_evictions(stack, path, workloads):
     file.write_text(f"{COMMENT}\n{yaml.safe_dump(document)}")
     stack.compose("restart")
     stack.wait_until_healthy()
+
+
+def measure_available_memory(stack):
+    """Wait for a new sample, since the last one can include the container of a finished command."""
+    now = datetime.now(UTC)
+    stack.until("it samples", lambda: datetime.fromisoformat(host_observation(stack)["time"]) > now)
+    return host_observation(stack)["signals"]["memory.available"]["available"]
 
 
 def run_script(stack, script):
@@ -129,7 +137,7 @@ def test_upgrade_keeps_settings_and_records_and_survives_a_typo(
         served = before.pop("serve", ["demo-*"])
         assert after | {"workloads": None} == before | {"workloads": None}
         assert COMMENT in local.read_text()
-        available = host_observation(current)["signals"]["memory.available"]["available"]
+        available = measure_available_memory(current)
         # The restore needs a tenth of the threshold, which is up to 100Mi here. On a fast machine,
         # the leak is too young to have a baseline, and also needs half of its 500Mi.
         local.write_text(local.read_text().replace("50Mi", str(available - (420 << 20))))
