@@ -17,8 +17,6 @@ GATEWAY = "http://127.0.0.1:18880"
 CURL = "curl --silent --noproxy '*'"
 STATUS_CODE = f"{CURL} --output /dev/null --write-out '%{{http_code}}'"
 SAVE_LOGIN = "evictd client-config -o script | sh"
-RETRY_SECONDS_MAX = 600
-"""The longest pause between attempts at a blocked stop. The end of a hold does not shorten it."""
 
 Shell = Callable[[str], str]
 """Runs a script in the checkout, where `evictd` is a command. Returns its output."""
@@ -104,7 +102,6 @@ def check_upgrade_steps(shell: Shell, before: State) -> None:
     until(
         "the request proceeds",
         lambda: list_running(shell) == SHOP - {"shop-app-1"},
-        RETRY_SECONDS_MAX,
         poll_seconds=1,
     )
 

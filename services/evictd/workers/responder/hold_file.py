@@ -7,7 +7,7 @@ broker is down, or publish it on the bus, where `bus_holds` follows it.
 
 import asyncio
 import itertools
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -71,10 +71,18 @@ class Holds:
         self._reading: asyncio.Task[str | None] | None = None
         self._refresh = SharedRead(self._reload_in_time)
 
-    async def watch(self) -> None:
+    async def watch(self, on_hold_ended: Callable[[], None] = lambda: None) -> None:
         """Keep the known holds current until cancelled. A stop never waits for these reads."""
+        previous: set[OperatorCommand] = set()
         while self._path is not None:
             await self._reload()  # A failure is logged only when a stop needs the file.
+
+            now = self._clock.now().utc
+            active = {hold for hold in self._iterate_known() if is_hold_active(hold, now)}
+            if previous - active:
+                on_hold_ended()
+            previous = active
+
             await anyio.sleep(seconds_until_tick(WATCH_SECONDS))
 
     def list_holds(self) -> tuple[OperatorCommand, ...] | None:
@@ -90,8 +98,10 @@ class Holds:
 
     def find_known_hold(self, workload: Pod | str, *, hard: bool) -> OperatorCommand | None:
         """Return the hold on a workload, without reading the file again."""
-        holds = itertools.chain(self._holds or (), self._on_bus)
-        return find_hold(holds, workload, hard=hard, utc=self._clock.now().utc)
+        return find_hold(self._iterate_known(), workload, hard=hard, utc=self._clock.now().utc)
+
+    def _iterate_known(self) -> Iterator[OperatorCommand]:
+        return itertools.chain(self._holds or (), self._on_bus)
 
     async def hold_reason(self, workload: Pod | str, *, hard: bool) -> str | None:
         """Reread the file, and return why evictions of a workload are paused, or else None.

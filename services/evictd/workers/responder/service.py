@@ -50,8 +50,10 @@ from evictd.workers.responder.policy.eviction_actions import is_hard
 from evictd.workers.responder.policy.replacements import find_unavailable
 from evictd.workers.responder.policy.replica_counts import is_healthy, replica_key
 from evictd.workers.responder.policy.state import (
+    HoldEnded,
     LookupResult,
     LookUpWorkload,
+    Phase,
     ResponderEffect,
     ResponderInput,
     Start,
@@ -336,7 +338,7 @@ class DefaultResponder:
             self._tasks = tasks
             tasks.start_soon(self.reclaimer.track_usage)
             tasks.start_soon(self._image_gc.run)
-            tasks.start_soon(self._holds.watch)
+            tasks.start_soon(self._holds.watch, self._retry_held_stops)
             tasks.start_soon(self._steering.run)
             tasks.start_soon(self._addresses.run)
             tasks.start_soon(self._outages.run)
@@ -360,6 +362,11 @@ class DefaultResponder:
                 self._context.bus.detach(self)
                 self._tasks = None
                 tasks.cancel_scope.cancel()
+
+    def _retry_held_stops(self) -> None:
+        for key, state in self.states.items():
+            if state.phase is Phase.PAUSING:
+                self._context.inbox.feed(key, HoldEnded())
 
     def _list_native_waits(self) -> dict[str, StopState]:
         """Return the states that want a native request, without waiting for one to see a hold."""

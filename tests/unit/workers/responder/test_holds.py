@@ -10,7 +10,7 @@ from tests.unit.workers.responder.fake_node import NODE, START, WEB, FakeNode, e
 from tests.unit.workers.responder.restore_orders import RECORD, observation, order, run_order
 
 from evictd.messages.validation.operator_commands import parse_hold_file
-from evictd.workers.responder.hold_file import Holds
+from evictd.workers.responder.hold_file import WATCH_SECONDS, Holds
 from evictd_schemas import Eviction, OperatorCommand, Order, OrderStatus, PodReference, topics
 from evictd_schemas.values.decision import Mode
 
@@ -18,6 +18,7 @@ pytestmark = pytest.mark.looptime
 
 FORGET = topics.ORDER.at(NODE, name="forget")
 RECLAIM = topics.ORDER.at(NODE, name="reclaim")
+HOLD_TOPIC = topics.OPERATOR_COMMAND.at(NODE, domain="example.com", key="admin", name="hold")
 HARD = '{"verb": "Hold", "includeHard": true}'
 
 
@@ -91,6 +92,28 @@ async def test_soft_stop_waits_until_hold_ends(
         await asyncio.sleep(600)
         assert len(node.runtime.stops) == 1
     assert node.stopped() is not None
+
+
+@pytest.mark.parametrize("kind", ["Soft", "Hard"])
+@pytest.mark.parametrize("end", ["expiry", "file", "bus"])
+async def test_stop_skips_its_backoff_when_a_long_hold_ends(node, hold_file, kind, end):
+    duration = timedelta(hours=1 if end == "expiry" else 2)
+    hold = OperatorCommand(verb="Hold", include_hard=True, until=START + duration)
+    async with node.run_responder():
+        if end == "bus":
+            node.publish(hold, HOLD_TOPIC)
+        else:
+            hold_file.holds = (hold,)
+        node.publish(with_type(eviction(node.runtime.begin(WEB)), kind))
+        await asyncio.sleep(3599)
+        assert node.runtime.stops == []
+
+        if end == "bus":
+            node.publish(None, HOLD_TOPIC)
+        elif end == "file":
+            hold_file.remove()
+        await asyncio.sleep(2 * WATCH_SECONDS)
+        assert len(node.runtime.stops) == 1
 
 
 @pytest.mark.parametrize(("text", "stops"), [("", 1), (HARD, 0)])

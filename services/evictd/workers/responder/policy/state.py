@@ -187,6 +187,10 @@ class OomKilled(Struct, frozen=True, kw_only=True, tag="OomKilled"):
     uid: str
 
 
+class HoldEnded(Struct, frozen=True, kw_only=True, tag="HoldEnded"):
+    """Input: a hold on the node or on any workload has been ended, or has expired."""
+
+
 class StartEnded(Struct, frozen=True, kw_only=True, tag="StartEnded"):
     """Input: a restart succeeded or failed. `uid` identifies the instance that was stopped."""
 
@@ -218,6 +222,13 @@ class LookUpWorkload(Struct, frozen=True, kw_only=True, tag="Look"):
 
 
 type ResponderInput = (
-    Assigned | LookupResult | StopEnded | StartEnded | ReattachNetwork | OomKilled | NativeProgress
+    Assigned
+    | LookupResult
+    | StopEnded
+    | StartEnded
+    | ReattachNetwork
+    | OomKilled
+    | HoldEnded
+    | NativeProgress
 )
 ResponderEffect = BusEffect | Stop | Start | LookUpWorkload

@@ -48,6 +48,7 @@ from evictd.workers.responder.policy import (
     unconfirmed_stops,
 )
 from evictd.workers.responder.policy.state import (
+    HoldEnded,
     LookupResult,
     LookUpWorkload,
     NativeProgress,
@@ -137,8 +138,8 @@ def respond(rules: Rules, state: StopState, update: ResponderInput | Tick, now: 
             return _on_oom_kill(rules, state, uid, now)
         case StartEnded(uid=uid, outcome=outcome):
             return _on_start_result(rules, state, uid, outcome, now)
-        case NativeProgress():
-            return _reconcile(rules, native_wait.record_progress(state, update), now)
+        case HoldEnded() | NativeProgress():
+            return _reconcile(rules, _update_wait(state, update), now)
         case Tick():
             return _reconcile(rules, state, now)
         case _:
@@ -359,6 +360,18 @@ def _on_oom_kill(rules: Rules, state: StopState, uid: str, now: Now) -> Step:
     assert state.report is not None  # noqa: S101 - set on the previous line
     topic = progress_reports.report_topic_of(rules, state)
     return state, (Publish(topic=topic, message=state.report),)
+
+
+def _update_wait(state: StopState, update: HoldEnded | NativeProgress) -> StopState:
+    """Apply a change in what a stop waits for: native responders, or a hold."""
+    if isinstance(update, NativeProgress):
+        return native_wait.record_progress(state, update)
+
+    # Retry at once, since the back-off grows to ten minutes during a long hold.
+    failure = state.report and state.report.retryable_failure
+    if state.phase is Phase.PAUSING and failure and failure.cause == RetryCause.REFUSED:
+        return structs.replace(state, phase=Phase.LOOKING)
+    return state
 
 
 def _on_stop_result(rules: Rules, state: StopState, result: StopEnded, now: Now) -> Step:
