@@ -10,6 +10,7 @@ from typing import Any
 
 from tests.lab.installer import SHOP
 
+from lab.paths import ROOT
 from lab.worker_processes import until
 
 PREVIOUS_RELEASE = "8e86fd39"
@@ -123,3 +124,16 @@ def check_gateway_access(shell: Shell) -> None:
     assert shell(sign_in) == "200"
     assert shell(f"{STATUS_CODE} -b ~/cookies {GATEWAY}/api/v1/nodes") == "200"
     assert shell(sign_in) == "401"
+
+
+def check_password_change(shell: Shell, program: str) -> None:
+    """Run the manual's command that starts with `program`. The old password must stop working."""
+    page = (ROOT / "docs/deployments/installation.md").read_text()
+    block = page.partition("To change the password")[2].split("```")[1]
+    (command,) = (line for line in block.splitlines() if line.startswith(program))
+
+    shell(f"{command}; evictd wait")
+
+    assert "not authori" in shell("! ./sub -E -t evictd/v1/# 2>&1").lower()
+    shell(f"{SAVE_LOGIN}; ./sub -E -t evictd/v1/#")
+    assert "shop/worker" in shell("evictd history")

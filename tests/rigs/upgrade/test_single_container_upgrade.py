@@ -3,7 +3,12 @@
 import pytest
 from tests.lab.conftest import recent_engine  # noqa: F401  # for the fixture
 from tests.lab.installer import load_built_image, prepare_operator
-from tests.rigs.upgrade.operator_steps import PREVIOUS_RELEASE, check_upgrade_steps, create_state
+from tests.rigs.upgrade.operator_steps import (
+    PREVIOUS_RELEASE,
+    check_password_change,
+    check_upgrade_steps,
+    create_state,
+)
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -20,3 +25,4 @@ def test_upgrade_keeps_holds_stops_requests_and_history(recent_engine, tmp_path)
         assert operator.inspect("{{.Image}}") != image
         assert operator.host.configuration.read_bytes() == settings
         check_upgrade_steps(operator.run, before)
+        check_password_change(operator.run, "docker exec")

@@ -21,7 +21,12 @@ from tests.lab.compose_checkout import (
 )
 from tests.lab.conftest import recent_engine  # noqa: F401  # for the fixture
 from tests.lab.installer import start_shop
-from tests.rigs.upgrade.operator_steps import PREVIOUS_RELEASE, check_upgrade_steps, create_state
+from tests.rigs.upgrade.operator_steps import (
+    PREVIOUS_RELEASE,
+    check_password_change,
+    check_upgrade_steps,
+    create_state,
+)
 
 from lab.compose_stack import build_stack, load_release
 from lab.paths import ROOT
@@ -108,6 +113,7 @@ def test_upgrade_keeps_holds_stops_requests_and_history(built, load_image, tmp_p
 
         assert current.inspect("responder")["Image"] != image
         check_upgrade_steps(partial(run_script, current), before)
+        check_password_change(partial(run_script, current), "docker compose")
 
 
 @pytest.mark.parametrize("commit", RELEASES)

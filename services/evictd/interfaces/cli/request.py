@@ -107,8 +107,8 @@ def request_command(
     """Request the eviction of NAMESPACE/POD, as requester evictd.io/cli.
 
     With --wait, exits with code 0 if the workload was evicted, 1 if the request was refused or
-    expired, or 6 on timeout, which leaves the request pending. Without it, writes the request's
-    topic to standard output, unless that is a terminal.
+    expired, or 6 on timeout, which leaves the request pending. A finished request is deleted.
+    Without --wait, writes the request's topic to standard output, unless that is a terminal.
 
     With --restart, POD can be a service. Its replicas restart one at a time, and the command exits
     with code 1 at the first that does not become ready.
