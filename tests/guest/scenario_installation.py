@@ -127,7 +127,7 @@ def test_page_leads_from_a_checkout_to_a_stopped_leak(leaker: int) -> None:
         assert machine.is_running(database)
     until(
         "the eviction is recorded",
-        lambda: re.search("indexer.*Evicted", shell("sudo evictd history")),
+        lambda: re.search("indexer +Restarted", shell("sudo evictd history")),
         WAIT_SECONDS,
     )
 
