@@ -130,6 +130,7 @@ def check_password_change(shell: Shell, program: str) -> None:
     """Run the manual's command that starts with `program`. The old password must stop working."""
     page = (ROOT / "docs/deployments/installation.md").read_text()
     block = page.partition("To change the password")[2].split("```")[1]
+    block = block.replace("&&\n", "&& ").replace("/path/to/evictd", ".")
     (command,) = (line for line in block.splitlines() if line.startswith(program))
 
     shell(f"{command}; evictd wait")
