@@ -75,6 +75,10 @@ def read_status(deployment: Deployment, *options: str) -> Any:
     return json.loads(deployment.ends("status", "-o", "json", *options).stdout)
 
 
+def list_problems(deployment: Deployment) -> list[str]:
+    return [problem["detail"] for problem in read_status(deployment)["problems"]]
+
+
 def list_notices(deployment: Deployment, node: str) -> list[str]:
     events = deployment.subscriber.events(node, "MessageIgnored")
     return [event["data"]["cause"] for event in events]
@@ -104,8 +108,10 @@ def test_example_evictor_stops_a_real_workload(
     small.set_usage(100)
     with deployment.running("up"):
         deployment.await_workloads()
-        (problem,) = read_status(deployment)["problems"]
-        assert problem["detail"] == "the evictor is not connected to the broker"
+        until(
+            "the missing evictor is the only problem",
+            lambda: list_problems(deployment) == ["the evictor is not connected to the broker"],
+        )
 
         with run_example(deployment, "evictor", "evictor", LOCAL_NODE):
             assert "in mode act" in deployment.call("wait").stdout
