@@ -71,8 +71,11 @@ class Holds:
         self._reading: asyncio.Task[str | None] | None = None
         self._refresh = SharedRead(self._reload_in_time)
 
-    async def watch(self, on_hold_ended: Callable[[], None] = lambda: None) -> None:
-        """Keep the known holds current until cancelled. A stop never waits for these reads."""
+    async def watch(self, on_hold_ended: Callable[[], None]) -> None:
+        """Keep the known holds current until cancelled, and report when one ends or expires.
+
+        A stop never waits for these reads.
+        """
         previous: set[OperatorCommand] = set()
         while self._path is not None:
             await self._reload()  # A failure is logged only when a stop needs the file.

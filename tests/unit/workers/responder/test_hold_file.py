@@ -140,7 +140,7 @@ async def test_late_read_does_not_replace_a_newer_one(tmp_path):
         return result
 
     file = Holds(path, run_blocking, SystemClock())
-    watching = asyncio.create_task(file.watch())
+    watching = asyncio.create_task(file.watch(lambda: None))
     await has_read.wait()
     await in_thread(path.touch)
     assert await file.hold_reason("a/b", hard=False) is not None

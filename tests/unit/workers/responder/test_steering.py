@@ -83,7 +83,7 @@ async def test_score_stays_raised_until_a_hold_is_read(tmp_path, raised, fault):
     hold_file = Holds(path, read, SystemClock())
     service = build_steering(tmp_path / steering.FILE_NAME, hold_file)
     is_healthy.set()
-    tasks = [asyncio.create_task(item) for item in (hold_file.watch(), service.run())]
+    tasks = [asyncio.create_task(item) for item in (hold_file.watch(lambda: None), service.run())]
     await asyncio.sleep(1)
     is_healthy.clear()
     for _ in range(60):
