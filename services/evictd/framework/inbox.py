@@ -7,7 +7,7 @@ or a report.
 
 import asyncio
 from collections.abc import AsyncIterator, Hashable
-from itertools import islice
+from itertools import islice, takewhile
 from typing import cast
 
 import structlog
@@ -18,7 +18,7 @@ from evictd.system.clock import Clock
 ITEMS_MAX = 200_000
 """The capacity for `feed`. Keys are workloads and requests, so one host stays far below this."""
 BATCH_INPUTS_MAX = 20
-"""The most inputs that share one journal commit."""
+"""The number of inputs that fill a batch, which shares one journal commit."""
 BATCH_SECONDS = 0.005
 """The time that a batch should take, since an urgent input or another worker has to wait for it."""
 TIMER_RECHECK_SECONDS = 30.0
@@ -27,6 +27,14 @@ during suspend.
 """
 
 log = structlog.get_logger(__name__)
+
+
+class _UniqueSlot:
+    """The slot of an input that nothing replaces."""
+
+
+def _is_replaceable(slot: Hashable) -> bool:
+    return not isinstance(slot, _UniqueSlot)
 
 
 class Inbox[G]:
@@ -68,7 +76,7 @@ class Inbox[G]:
 
     def append(self, key: str, update: G) -> None:
         """Queue an input that nothing replaces or drops. The caller must limit their number."""
-        self._put(key, object(), update)
+        self._put(key, _UniqueSlot(), update)
 
     def feed_last(self, key: str, update: G) -> None:
         """Queue a whole state, and replace one of its type only if no other input has followed."""
@@ -127,17 +135,23 @@ class Inbox[G]:
         self._ready.set()
 
     def _take_batch(self) -> list[tuple[str, G | Tick]]:
-        """Dequeue inputs of the urgent keys or, if there are none, of the longest waiting ones."""
+        """Dequeue inputs of the urgent keys or, if there are none, of the longest waiting ones.
+
+        A full batch still takes the whole states that are next for its last key. A flood of those
+        therefore waits in the bus's `ReceiveQueue`, where an observation can overtake it.
+        """
         urgent = [key for key in self.urgent_keys if key in self._waiting]
         size = BATCH_INPUTS_MAX if urgent else self._batch_size
 
         batch: list[tuple[str, G | Tick]] = []
         for key in tuple(islice(urgent or self._waiting, size)):
             items = self._waiting.pop(key)
-            batch += [(key, items.pop(slot)) for slot in tuple(islice(items, size - len(batch)))]
+            slots = list(islice(items, size - len(batch)))
+            slots += takewhile(_is_replaceable, islice(items, len(slots), None))
+            batch += [(key, items.pop(slot)) for slot in slots]
             if items:
                 self._waiting[key] = items
-            if len(batch) == size:
+            if len(batch) >= size:
                 break
 
         self._size -= len(batch)

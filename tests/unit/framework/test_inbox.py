@@ -53,6 +53,19 @@ async def test_long_backlog_stays_in_order_and_takes_turns_with_other_keys():
     assert second == [("other", "input"), ("busy", BATCH_INPUTS_MAX)]
 
 
+async def test_flood_of_whole_states_leaves_no_backlog_before_the_next_observation():
+    inbox = Inbox(LoopClock())
+    commands = [f"command {number}" for number in range(3 * BATCH_INPUTS_MAX)]
+    for command in commands:
+        inbox.feed("node", command, slot=command)
+    inbox.feed("node", "observation")
+    inbox.append("node", "request")
+    inbox.close()
+
+    batches = [[update for _, update in batch] async for batch in inbox]
+    assert batches == [[*commands, "observation"], ["request"]]
+
+
 async def test_slow_inputs_get_small_batches():
     inbox = Inbox(LoopClock())
     for number in range(BATCH_INPUTS_MAX + 4):
