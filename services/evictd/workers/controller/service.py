@@ -81,6 +81,7 @@ from evictd.workers.controller.target_queue import (
     QueueItem,
     ReceivedMessage,
     TargetQueue,
+    measure_delivery,
 )
 from evictd_schemas import AcceptedHolds, Eviction, OperatorCommand, RequestStatus, topics
 from evictd_schemas.topics import ParsedTopic, Role
@@ -88,7 +89,7 @@ from evictd_schemas.values.events import IgnoreCause
 from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 BACKLOG_BYTES_MAX = 16 << 20
-"""While more messages than this are waiting, new requests and custom reports are rejected.
+"""The room for waiting messages. New requests and custom reports that lack room are rejected.
 
 A message about an accepted request may be its withdrawal, so it is admitted up to twice this size.
 """
@@ -271,7 +272,7 @@ class Controller:
 
     def _receive(self, parsed: ParsedTopic[Any], delivery: Delivery) -> None:
         """Queue a request or report, or keep it until the current snapshot is complete."""
-        if self._is_overloaded(parsed, delivery.topic):
+        if self._is_overloaded(parsed, delivery):
             self.decoder.reject(parsed, delivery, (OVERLOADED,))
         elif delivery.is_retained or (self._buffer.is_open and not self._may_overtake(parsed)):
             self._buffer.add(delivery)
@@ -279,12 +280,18 @@ class Controller:
             self._buffer.discard(delivery.topic)
             self._apply(parsed, delivery)
 
-    def _is_overloaded(self, parsed: ParsedTopic[Any], topic: str) -> bool:
+    def _is_overloaded(self, parsed: ParsedTopic[Any], delivery: Delivery) -> bool:
+        """Return whether a message would leave less room in the backlog than it takes.
+
+        Large messages therefore cannot shut out small ones.
+        """
         if parsed.participant in (*PRESSURE_REQUESTERS, DEFAULT_RESPONDER):
             return False
-        is_accepted = self._router.index.request(topic) is not None
+
+        is_accepted = self._router.index.request(delivery.topic) is not None
         limit_bytes = 2 * BACKLOG_BYTES_MAX if is_accepted else BACKLOG_BYTES_MAX
-        return self._queue.size_bytes + self._buffer.size_bytes > limit_bytes
+        free_bytes = limit_bytes - self._queue.size_bytes - self._buffer.size_bytes
+        return free_bytes < 2 * measure_delivery(delivery)
 
     def _may_overtake(self, parsed: ParsedTopic[Any]) -> bool:
         """Return whether a live request or report applies whatever the snapshot contains."""

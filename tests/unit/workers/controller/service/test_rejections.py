@@ -101,7 +101,7 @@ async def test_statuses_of_rejected_requests_are_bounded(harness, monkeypatch):
 
 
 async def test_full_queue_rejects_a_request_for_good_but_admits_a_withdrawal(harness, monkeypatch):
-    monkeypatch.setattr(service, "BACKLOG_BYTES_MAX", 400)
+    monkeypatch.setattr(service, "BACKLOG_BYTES_MAX", 1_200)  # enough for one request
     await harness.begin()
     with harness.in_one_read():
         await harness.request()
@@ -115,6 +115,19 @@ async def test_full_queue_rejects_a_request_for_good_but_admits_a_withdrawal(har
     await harness.start()
     assert harness.request_result("late") == REJECTED
     assert (harness.names(), harness.states()) == (["pod-1-web"], {DEFAULT: "Canceled"})
+
+
+@pytest.mark.parametrize("size_bytes", [2_000, 3_333, 5_000, 9_500, 25_000])
+async def test_large_messages_leave_room_for_a_small_request(harness, monkeypatch, size_bytes):
+    monkeypatch.setattr(service, "BACKLOG_BYTES_MAX", 20_000)
+    await harness.begin()
+    await harness.kill()
+    for number in range(12):
+        await harness.request(f"large-{number}", reason={"message": "x" * size_bytes}, type="Hard")
+    await harness.request("small")
+    await harness.start()
+
+    assert harness.request_result("small") == ("False", "AwaitingEviction")
 
 
 async def test_unknown_field_is_rejected_on_the_topic_of_the_command_line(harness):
