@@ -18,7 +18,7 @@ from evictd.system.clock import Clock
 ITEMS_MAX = 200_000
 """The capacity for `feed`. Keys are workloads and requests, so one host stays far below this."""
 BATCH_INPUTS_MAX = 20
-"""The number of inputs that fill a batch, which shares one journal commit."""
+"""The usual limit of a batch, whose inputs share one journal commit."""
 BATCH_SECONDS = 0.005
 """The time that a batch should take, since an urgent input or another worker has to wait for it."""
 TIMER_RECHECK_SECONDS = 30.0
@@ -137,8 +137,8 @@ class Inbox[G]:
     def _take_batch(self) -> list[tuple[str, G | Tick]]:
         """Dequeue inputs of the urgent keys or, if there are none, of the longest waiting ones.
 
-        A full batch still takes the whole states that are next for its last key. A flood of those
-        therefore waits in the bus's `ReceiveQueue`, where an observation can overtake it.
+        A key's consecutive inputs from `feed` stay in one batch, even if that exceeds its size. A
+        flood of them then waits in the bus's `ReceiveQueue`, where an observation can overtake it.
         """
         urgent = [key for key in self.urgent_keys if key in self._waiting]
         size = BATCH_INPUTS_MAX if urgent else self._batch_size

@@ -89,7 +89,7 @@ from evictd_schemas.values.events import IgnoreCause
 from evictd_schemas.values.eviction import DEFAULT_RESPONDER
 
 BACKLOG_BYTES_MAX = 16 << 20
-"""The room for waiting messages. New requests and custom reports that lack room are rejected.
+"""The capacity for waiting requests and custom reports.
 
 A message about an accepted request may be its withdrawal, so it is admitted up to twice this size.
 """
