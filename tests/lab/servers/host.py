@@ -6,7 +6,7 @@ They start before evictd, so that no case has to wait for a usage history or a r
 import json
 import shlex
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Set
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -148,9 +148,21 @@ def run_servers(cases: Mapping[str, Case], directory: Path) -> Iterator[ServerHo
         with node.run_separate_workers():
             node.until("all are observed", lambda: all(map(node.pod, cases)))
             node.wait_for_observations()
-            probe = probe_config(resolve_config(directory / "evictd.yaml", None), node.node)
-            coverage = {item.workload.removeprefix("_/"): item for item in probe.process_coverage}
-            yield ServerHost(engine, node, servers, coverage)
+            yield ServerHost(engine, node, servers, _probe_coverage(node, cases.keys()))
+
+
+def _probe_coverage(node: Node, names: Set[str]) -> dict[str, Coverage]:
+    """Repeat `doctor`'s probe, which omits the containers that a busy engine lists too late."""
+    resolved = resolve_config(node.directory / "evictd.yaml", None)
+    coverage: dict[str, Coverage] = {}
+
+    def is_complete() -> bool:
+        found = probe_config(resolved, node.node).process_coverage
+        coverage.update({item.workload.removeprefix("_/"): item for item in found})
+        return names <= coverage.keys()
+
+    node.until("all are examined", is_complete)
+    return coverage
 
 
 def _install_image(engine: DockerEngine) -> None:
