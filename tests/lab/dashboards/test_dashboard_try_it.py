@@ -92,6 +92,8 @@ def test_scenarios_follow_the_walkthrough_one_after_another(page):
         expect(events.first, title).to_contain_text(messages[-1][1:])
 
         names = [f"shop/{name}" for name in remaining.split()]
+        for name in names:
+            expect(workloads.filter(has_text=name).first, title).to_be_visible()
         expect(workloads, title).to_have_count(len(names))
         assert sorted(workloads.all_inner_texts()) == names, title
         expect(page.locator("main > header"), title).to_contain_text(f"{len(names)} workload")
