@@ -38,8 +38,7 @@ def check_process_eviction(facts: ProcessEvictionFacts) -> Iterator[Finding]:
     if missing:
         return
     if facts.collector and facts.responder:
-        unused = "" if facts.workloads else ", which applies to no running workload"
-        yield ok(CHECK, f"evictd has the rights for evictProcesses{unused}")
+        yield ok(CHECK, "evictd has the rights for evictProcesses")
     yield from check_coverage(facts.workloads)
 
 
