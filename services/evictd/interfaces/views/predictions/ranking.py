@@ -97,6 +97,14 @@ def _describe_unit(explanation: Explanation, pod: Pod) -> str:
     return abbreviate(names, SMALL_UNIT_MAX, members.bit_count() - 1)
 
 
+def _describe_soft_hold(snapshot: NodeSnapshot, pod: Pod) -> str:
+    """Describe a hold that still allows hard evictions of this workload; empty if there is none."""
+    hold = snapshot.state.hold(pod, hard=False, now=snapshot.now)
+    if hold is None or hold.include_hard:
+        return ""
+    return sanitize_text(describe_accepted_hold(hold))
+
+
 def explain_order(
     snapshot: NodeSnapshot, explanation: Explanation, first: RankedPod, second: RankedPod
 ) -> str:
@@ -288,6 +296,8 @@ def format_candidates(
         yield line
         if others := _describe_unit(explanation, pods[row.pod.uid]):
             yield f"      also stops {sanitize_text(others)}"
+        if hold := _describe_soft_hold(snapshot, pods[row.pod.uid]):
+            yield f"      {hold}"
         if following is not None:
             yield f"      {sanitize_text(explain_order(snapshot, explanation, row, following))}"
 
@@ -485,8 +495,8 @@ def format_explanation(
         setting = find_last_resort(snapshot.rules, pod)
         if setting is not LastResort.NONE:
             yield f"  lastResort: if it causes memory pressure in act mode, {LAST_RESORTS[setting]}"
-    if (hold := snapshot.state.hold(pod, hard=False, now=snapshot.now)) and not hold.include_hard:
-        yield f"  {sanitize_text(describe_accepted_hold(hold))}"
+    if hold := _describe_soft_hold(snapshot, pod):
+        yield f"  {hold}"
     yield from _describe_settings(snapshot, pod, process_obstacle)
     if row.expected_relief is not None:
         yield f"  expected relief: {format_amount(explanation.signal, row.expected_relief)}"

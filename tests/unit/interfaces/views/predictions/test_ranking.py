@@ -20,6 +20,7 @@ from evictd_schemas import (
     ContainerStatistics,
     FileSystemStatistics,
     Kept,
+    OperatorCommand,
     OrderStatus,
     Pod,
     PodStatistics,
@@ -228,3 +229,18 @@ def test_empty_ranking_says_if_the_list_is_incomplete(is_complete: bool, opening
     update = msgspec.structs.replace(snapshot.update, observation=observation)
     snapshot = msgspec.structs.replace(snapshot, update=update)
     assert [*ranking.format_ranking(snapshot, explanation)][-1].startswith(opening)
+
+
+def test_ranking_says_that_a_held_candidate_is_left_to_hard_evictions() -> None:
+    harness = EvictorHarness(rules_of("memory.available<1Gi"))
+    harness.pods = [pod_of("batch"), pod_of("web")]
+    harness.observe(signals={"memory.available": "2Gi"})
+    snapshot, _ = take_snapshot(harness, "memory.available")
+    hold = OperatorCommand(verb="Hold", target="shop/batch")
+    snapshot = msgspec.structs.replace(snapshot, state=snapshot.state.with_holds([hold]))
+
+    lines = [*ranking.format_ranking(snapshot, explain_ranking(snapshot))]
+
+    (index,) = (index for index, line in enumerate(lines) if "on hold" in line)
+    assert lines[index - 1].split()[:3] == ["1.", "shop/batch", "Next"]
+    assert lines[index].endswith("except for hard evictions if it has opted in")
