@@ -175,7 +175,9 @@ def _format_running_eviction(entry: RunningEviction, now: datetime) -> str:
     dry = " (dry run)" if entry.dry_run else ""
     text = f"evicting:    {entry.namespace}/{entry.name}{dry}: {activity}"
     until = None if entry.responder == DEFAULT_RESPONDER else entry.deadline_time
-    return text if until is None else f"{text}, deadline {format_deadline(until, now)}"
+    deadline = "" if until is None else f", deadline {format_deadline(until, now)}"
+    report = f": {sanitize_text(entry.message)}" if entry.message else ""
+    return f"{text}{deadline}{report}"
 
 
 def _format_problems(status: NodeStatus, now: datetime) -> Iterator[str]:

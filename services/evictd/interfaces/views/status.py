@@ -68,7 +68,7 @@ from evictd.messages.demo_detection import NodeKind
 from evictd.messages.observations import all_conditions_unknown
 from evictd.rules.eviction_manager.evaluation.reading_plausibility import effective_readings
 from evictd.rules.eviction_manager.inputs import PressureUpdate
-from evictd.rules.eviction_requests.responders import active_responder
+from evictd.rules.eviction_requests.responders import active_responder, active_responder_status
 from evictd.rules.host.disk.selection import stops_only_writer
 from evictd.rules.host.selection.explanation import NodeSnapshot, explain_ranking
 from evictd.rules.host.state import EvictorState
@@ -112,12 +112,16 @@ class ConditionSummary(Struct, frozen=True, kw_only=True, rename="camel", omit_d
 
 
 class RunningEviction(Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
-    """An Eviction in progress. `responder` is None if no responder is Active."""
+    """An Eviction in progress.
+
+    `responder` is None if no responder is Active. `message` is that responder's latest report.
+    """
 
     namespace: str
     name: str
     node: str
     responder: str | None = None
+    message: str | None = None
     dry_run: bool = False
     deadline_time: datetime | None = None
 
@@ -317,11 +321,13 @@ def summarize_running_eviction(eviction: Eviction, namespace: str) -> RunningEvi
     if end_time(status) is not None:
         return None
     current = active_responder(status.target_responders)
+    report = active_responder_status(status)
     return RunningEviction(
         namespace=namespace,
         name=target_name(eviction),
         node=status.node or "",
         responder=None if current is None else current.name,
+        message=None if report is None else report.message,
         dry_run=bool(status.dry_run),
         deadline_time=next_deadline(status),
     )

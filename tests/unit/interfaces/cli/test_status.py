@@ -45,6 +45,7 @@ from evictd_schemas.configuration import Configuration, Signals
 
 Run = Callable[..., Result]
 PRESSURE_MESSAGE = "memory.available is 400Mi, below the hard threshold 500Mi"
+EVICTING = f"evicting:    shop/web: {DRAIN} is active, deadline in 115s: copied 3 of 7 volumes"
 AUTOMATIC = "when there is enough headroom"
 LATER = "in 60s at the earliest"
 MANUAL = "only manually"
@@ -69,7 +70,7 @@ def test_pressure_shows_condition_eviction_and_next_victim() -> None:
         "conditions:  MemoryPressure",
         f"             MemoryPressure True for 5m: {PRESSURE_MESSAGE}",
         "available:   memory 400Mi of 4Gi",
-        f"evicting:    shop/web: {DRAIN} is active, deadline in 115s",
+        EVICTING,
         "stopped:     none",
         "next:        shop/cache: uses least",
         "workers:     all in one process",
@@ -250,7 +251,7 @@ def test_offline_status_uses_journal_heartbeats_and_sample(host_root: Path) -> N
     assert lines[1] == "urgent:      the host may be unprotected"
     assert "; evictor has written no heartbeat for 1" in lines[2]
     assert lines[-6:] == [
-        f"evicting:    shop/web: {DRAIN} is active, deadline in 115s (from the journal)",
+        f"{EVICTING} (from the journal)",
         "stopped:     none",
         lines[-4],
         "last 24h:    1 automatic eviction",
